@@ -12,9 +12,9 @@ import {
   type RoleRow,
   type UserRow,
 } from "../codec/auth-row.ts";
-import { encodeUtf8 } from "../codec/protowire-write.ts";
 import { assert } from "../lib/assert.ts";
 import { toBinaryKey } from "../lib/binary-key.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 
 export const authBuckets = { auth: "auth", users: "authUsers", roles: "authRoles" } as const;
 

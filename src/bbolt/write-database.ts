@@ -4,7 +4,7 @@
  * The forward references to these two come from the plan.
  */
 import { assert, fail } from "../lib/assert.ts";
-import { compareBytes } from "../lib/bytes.ts";
+import { compareBytes, noBytes } from "../lib/bytes.ts";
 import { isPause, type Pause } from "../lib/steps.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
 import type { BucketSource, Row } from "./database-source.ts";
@@ -213,5 +213,3 @@ class TreeWriter {
     this.#rows = [];
   }
 }
-
-const noBytes = new Uint8Array(0);

@@ -3,6 +3,7 @@
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import type { ErrorReason } from "../errors/reasons.ts";
 import { errors, goStatusText } from "../errors/table.ts";
+import { toError } from "../lib/caught.ts";
 
 /**
  * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied. Errors of `client.raw` have the
@@ -98,7 +99,7 @@ export class ConnectionClosingError extends EtcdError {
  * or its signal has aborted. `isSentWrite` means that the server may have received a request that changes state.
  */
 export function clientError(error: unknown, isContextDone: boolean, isSentWrite = false): Error {
-  if (!(error instanceof EtcdError)) return error instanceof Error ? error : new Error(String(error));
+  if (!(error instanceof EtcdError)) return toError(error);
   if (error.reason === "compacted") return new CompactedError();
   const Type = isSentWrite && !isRejection(error) ? OutcomeUnknownError : ClientError;
   if (isContextDone && error.code === GrpcCode.deadlineExceeded)

@@ -1,14 +1,13 @@
 /** Conversions between strings and the bytes of keys and values. */
+import { encodeUtf8 } from "../lib/utf8.ts";
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = Uint8Array | string;
 
-const encoder = new TextEncoder();
 /** Keeps a leading U+FEFF, so that every string is read back as it was written. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-export const toBytes = (value: Bytes): Uint8Array =>
-  typeof value === "string" ? encoder.encode(value) : value;
+export const toBytes = (value: Bytes): Uint8Array => (typeof value === "string" ? encodeUtf8(value) : value);
 export const toText = (value: Uint8Array): string => decoder.decode(value);
 
 export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {

@@ -1,4 +1,5 @@
 /** Cancelable waits that use only APIs that browsers also have. */
+import { messageOf } from "../lib/caught.ts";
 
 /** The longest delay that `setTimeout` supports. */
 export const timerMsMax = 2 ** 31 - 1;
@@ -60,7 +61,7 @@ export async function callApplication<T>(
       Promise.reject(new Error(`no result within ${applicationTimeoutMs} ms`)),
     ]);
   } catch (cause) {
-    throw new Error(`${name} failed: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    throw new Error(`${name} failed: ${messageOf(cause)}`, { cause });
   }
 }
 

@@ -1,5 +1,6 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
+import { stackOf } from "../lib/caught.ts";
 import { restartWithEngineOptions } from "../runtime/engine-options.ts";
 import { ignoreHarmlessSignals } from "../runtime/harmless-signals.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
@@ -72,7 +73,7 @@ async function start(argList: readonly string[]): Promise<number> {
 start(isLaunched ? argv.slice(1) : argv).then(
   (status) => process.exit(status),
   (error: unknown) => {
-    writeSync(2, `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
+    writeSync(2, `${stackOf(error)}\n`);
     process.exit(2);
   },
 );

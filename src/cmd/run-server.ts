@@ -11,6 +11,7 @@ import {
 } from "../config/config.ts";
 import { loadConfig } from "../config/load.ts";
 import { redactArgs } from "../config/redact.ts";
+import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
@@ -113,7 +114,7 @@ async function serve(
     return stop.signal.aborted ? await stop.requested : 0;
   } catch (cause) {
     const error = withLocation(cause, config.locations);
-    logger.fatal("failed to start etcd", { error: error instanceof Error ? error.message : String(error) });
+    logger.fatal("failed to start etcd", { error: messageOf(error) });
     return error instanceof ConfigError ? error.exitStatus : 1;
   }
 }

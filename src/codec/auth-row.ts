@@ -1,10 +1,12 @@
 /** authpb.User and authpb.Role: the rows of etcd's buckets "authUsers" and "authRoles". */
-import { noBytes, Reader } from "./protowire-read.ts";
+
+import { noBytes } from "../lib/bytes.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
+import { Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
   bytesFieldSize,
   checkFilled,
-  encodeUtf8,
   lengthFieldSize,
   numberFieldSize,
   writeBoolField,

@@ -2,10 +2,11 @@
  * Chunked encoding for responses that are too large to encode in one pass. The concatenated chunks form the
  * message. The encoder yields about every 64 KiB so that it does not block the event loop.
  */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
-import { noBytes } from "./protowire-read.ts";
 import { checkFilled, varintSize, writeLength } from "./protowire-write.ts";
 
 const chunkBytes = 64 * 1024;

@@ -3,6 +3,8 @@
  * core must decode these two small messages itself: the leader validates forwarded changes. Unknown fields
  * are skipped.
  */
+
+import { noBytes } from "../lib/bytes.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";
 import {
@@ -14,7 +16,7 @@ import {
   type ConfChangeV2,
 } from "./conf-change.ts";
 import { FieldWriter } from "./field-writer.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import { type Entry, EntryType } from "./raftpb/entry.ts";
 
 /** Encodes a raftpb.ConfChange. Zero scalars are included, as etcd's encoder did for years. */

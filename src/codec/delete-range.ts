@@ -1,10 +1,12 @@
 /** DeleteRangeRequest and DeleteRangeResponse. */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "./kv.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
 const prevKvsTag = 0x1a;

@@ -1,7 +1,9 @@
 /** mvccpb.KeyValue. */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import type { KeyValue } from "./kv.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   bytesFieldSize,

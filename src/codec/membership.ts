@@ -1,9 +1,9 @@
 /** The two membership requests that every member proposes or applies at startup. */
 import { finish } from "../lib/steps.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
 import type { MessageInit, MessageOf } from "./messages.ts";
 import { Reader } from "./protowire-read.ts";
-import { encodeUtf8 } from "./protowire-write.ts";
 
 export function encodeVersionSet({ ver }: MessageInit<"ClusterVersionSetRequest">): Uint8Array {
   const writer = new FieldWriter();

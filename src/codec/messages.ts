@@ -5,10 +5,10 @@
 import type { DescField, DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { PlainMessages } from "../gen/plain.ts";
 import { finish, type Steps } from "../lib/steps.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
-import { encodeUtf8 } from "./protowire-write.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
 type Library = ReturnType<typeof loadSchemas>;

@@ -6,6 +6,8 @@
  * Decode a message with `while (reader.more()) switch (reader.tag())`, where a tag is field number * 8 + wire
  * type. Decode a nested message with the same reader, between `enter` and `leave`.
  */
+import { noBytes } from "../lib/bytes.ts";
+import { tryDecodeUtf8 } from "../lib/utf8.ts";
 
 /**
  * Malformed protobuf input. `message` is protobuf-go's error text, which `rpc` returns with status Internal.
@@ -21,9 +23,6 @@ export class DecodeError extends Error {
 export const messageDepthLimit = 1000;
 /** Maximum nesting depth of groups, which occur only in unknown fields. */
 const groupDepthLimit = 10_000;
-
-/** The decoded value of an absent `bytes` field. */
-export const noBytes: Uint8Array = new Uint8Array(0);
 
 const two32 = 0x1_0000_0000;
 /** Scratch space for joining two 32-bit halves. It allocates one bigint, whereas `<<` and `|` allocate four. */
@@ -134,7 +133,7 @@ export class Reader {
   string(): string {
     const length = this.#length();
     const end = this.at + length;
-    const text = decodeUtf8(this.bytes, this.at, end);
+    const text = tryDecodeUtf8(this.bytes.subarray(this.at, end));
     if (text === undefined) throw new DecodeError("string field contains invalid UTF-8");
     this.at = end;
     return text;
@@ -241,25 +240,6 @@ export class Reader {
     this.at = at;
     this.#low = low;
     this.#high = high;
-  }
-}
-
-/**
- * Every runtime provides `TextDecoder`. It is read from `globalThis` so that this file compiles without
- * runtime-specific type declarations.
- */
-const utf8 = new (
-  globalThis as unknown as {
-    TextDecoder: new (label: string, options: object) => { decode(bytes: Uint8Array): string };
-  }
-).TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-/** Decodes bytes [at, end) as UTF-8. Returns undefined if they are invalid. */
-function decodeUtf8(bytes: Uint8Array, at: number, end: number): string | undefined {
-  try {
-    return utf8.decode(bytes.subarray(at, end));
-  } catch {
-    return undefined;
   }
 }
 

@@ -143,19 +143,6 @@ export function writeBytes(buffer: Uint8Array, at: number, value: Uint8Array): n
 }
 
 /**
- * Every runtime provides `TextEncoder`. It is read from `globalThis` so that this file compiles without
- * runtime-specific type declarations.
- */
-const utf8 = new (
-  globalThis as unknown as { TextEncoder: new () => { encode(text: string): Uint8Array } }
-).TextEncoder();
-
-/** Encodes text as UTF-8. Lone surrogates become U+FFFD. */
-export function encodeUtf8(text: string): Uint8Array {
-  return utf8.encode(text);
-}
-
-/**
  * Returns `buffer` after checking that it was filled exactly. Every encoder ends with this call, because a
  * mismatch between a size function and its write function would otherwise silently produce a corrupt message.
  */

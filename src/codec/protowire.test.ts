@@ -1,16 +1,10 @@
 /** Wire format edge cases that well-behaved clients never produce. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { decodeLeaseId } from "./lease.ts";
 import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
-import {
-  bigVarintSize,
-  checkFilled,
-  encodeUtf8,
-  varintSize,
-  writeBigVarint,
-  writeVarint,
-} from "./protowire-write.ts";
+import { bigVarintSize, checkFilled, varintSize, writeBigVarint, writeVarint } from "./protowire-write.ts";
 import { decodePutRequest } from "./put.ts";
 import { decodeRaftRequest } from "./raft-internal.ts";
 import { decodeTxnRequest } from "./txn-request.ts";

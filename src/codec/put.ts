@@ -1,9 +1,11 @@
 /** PutRequest and PutResponse. */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { PutRequest, PutResponse } from "./kv.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import { checkFilled } from "./protowire-write.ts";
 
 export function decodePutRequest(bytes: Uint8Array): PutRequest {

@@ -2,12 +2,14 @@
  * InternalRaftRequest: the payload of a normal log entry. A proposal embeds the client's request bytes as
  * received, without re-encoding them.
  */
-import { noBytes, Reader } from "./protowire-read.ts";
+
+import { noBytes } from "../lib/bytes.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
+import { Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   bytesFieldSize,
   checkFilled,
-  encodeUtf8,
   numberFieldSize,
   varintSize,
   writeBigField,

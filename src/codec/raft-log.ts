@@ -4,8 +4,10 @@
  * above `Number.MAX_SAFE_INTEGER` are rejected. If a nested message occurs twice, the last one wins instead
  * of being merged; no Raft implementation sends such input.
  */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
+import { DecodeError, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
   bytesFieldSize,

@@ -1,5 +1,7 @@
 /** raftpb.Message: the message type exchanged between members. */
-import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
+
+import { noBytes } from "../lib/bytes.ts";
+import { DecodeError, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
   bytesFieldSize,

@@ -4,10 +4,10 @@
  * integers.
  */
 
+import { encodeUtf8 } from "../lib/utf8.ts";
 import {
   bytesFieldSize,
   checkFilled,
-  encodeUtf8,
   numberFieldSize,
   varintSize,
   writeBytes,

@@ -4,12 +4,14 @@
  * A large response can be encoded while its rows are still being read. The output of `encodeHeader`, any
  * number of `encodeRangeRows` calls and `encodeRangeEnd`, concatenated in that order, is one RangeResponse.
  */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import type { ChunkWriter } from "./chunk-writer.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
   checkFilled,

@@ -1,7 +1,9 @@
 /** TxnRequest with its comparisons and operations, including nested transactions. */
+
+import { noBytes } from "../lib/bytes.ts";
 import { emptyDeleteRangeRequest, readDeleteRangeRequest } from "./delete-range.ts";
 import type { Compare, RequestOp, TxnRequest } from "./kv.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import { emptyPutRequest, readPutRequest } from "./put.ts";
 import { emptyRangeRequest, readRangeRequest } from "./range.ts";
 

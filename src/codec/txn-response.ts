@@ -3,12 +3,13 @@
  * sizes in the order in which the writer needs them, so each size is computed once regardless of nesting
  * depth. A large response is encoded in chunks.
  */
+
+import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
 import { deleteRangeResponseSize, writeDeleteRangeChunks, writeDeleteRangeResponse } from "./delete-range.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import type { ResponseOp, TxnResponse } from "./kv.ts";
-import { noBytes } from "./protowire-read.ts";
 import {
   boolFieldSize,
   checkFilled,

@@ -2,6 +2,8 @@
  * The encoded events of one or more revisions, and their division into WatchResponses. The server and the gRPC proxy both
  * use it, so both apply etcd's rules for message boundaries.
  */
+
+import { binarySearch } from "../lib/binary-search.ts";
 import { concatBytes } from "../lib/bytes.ts";
 import type { EventRun } from "./watch.ts";
 
@@ -142,12 +144,7 @@ export class EncodedEvents {
     const to = this.#offsets[end]!;
     const ends = this.#chunkEnds;
     // Find the first chunk that ends after `from`.
-    let index = 0;
-    for (let high = ends.length; index < high; ) {
-      const middle = (index + high) >>> 1;
-      if (ends[middle]! <= from) index = middle + 1;
-      else high = middle;
-    }
+    let index = binarySearch(ends.length, (at) => ends[at]! > from);
     const parts: Uint8Array[] = [];
     for (let at = from; at < to; at = ends[index++]!) {
       const chunk = this.#chunks[index]!;

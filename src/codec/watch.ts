@@ -2,16 +2,18 @@
  * WatchRequest and WatchResponse. An event is encoded once (`encodeWatchEvents`), however many watchers
  * receive it. A response consists of a few fields of its own, followed by the encoded events.
  */
+
+import { noBytes } from "../lib/bytes.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { keyValueFieldSize, keyValueSize, writeKeyValueHead } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
-import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   boolFieldSize,
   bytesFieldSize,
   checkFilled,
-  encodeUtf8,
   lengthFieldSize,
   numberFieldSize,
   writeBigField,

@@ -6,6 +6,8 @@
  *
  * The caller defines the flags; this file is independent of etcd's.
  */
+
+import { messageOf } from "../lib/caught.ts";
 import { goQuote } from "../lib/go-quote.ts";
 
 export interface GoFlag {
@@ -65,7 +67,7 @@ export function readGoFlags(args: readonly string[], find: (name: string) => GoF
     try {
       flag.set(value);
     } catch (cause) {
-      throw new UsageError(`invalid value ${goQuote(value)} for flag -${name}: ${reason(cause)}`, name);
+      throw new UsageError(`invalid value ${goQuote(value)} for flag -${name}: ${messageOf(cause)}`, name);
     }
   }
   return { rest: args.slice(at), help: false };
@@ -88,12 +90,10 @@ function setBool(flag: GoFlag, value: string | undefined): void {
     // Go uses a different message when no value was given. A plain boolean never rejects "true", but other
     // flag types may.
     if (value === undefined)
-      throw new UsageError(`invalid boolean flag ${flag.name}: ${reason(cause)}`, flag.name);
+      throw new UsageError(`invalid boolean flag ${flag.name}: ${messageOf(cause)}`, flag.name);
     throw new UsageError(
-      `invalid boolean value ${goQuote(value)} for -${flag.name}: ${reason(cause)}`,
+      `invalid boolean value ${goQuote(value)} for -${flag.name}: ${messageOf(cause)}`,
       flag.name,
     );
   }
 }
-
-const reason = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause));

@@ -2,6 +2,8 @@
  * Parses `--config-file` (YAML or JSON) into settings. All errors are reported together, each with its
  * location.
  */
+
+import { messageOf } from "../lib/caught.ts";
 import { nanosToMs, parseGoDuration } from "../lib/go-duration.ts";
 import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
@@ -152,7 +154,7 @@ class SettingsReader {
       const why =
         cause instanceof Mismatch
           ? `${expectation(kind)}, found ${describeValue(cause.node, secret)}`
-          : reason(cause);
+          : messageOf(cause);
       this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
   }
@@ -274,5 +276,3 @@ function hintFor(field: FieldName, node: YamlNode): string {
   if (!unquoted) return "";
   return options[field].secret ? "; put it in quotes" : `; put it in quotes: '${node.text}'`;
 }
-
-const reason = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause));

@@ -2,8 +2,8 @@
  * The console represents keys and values as binary strings with one character per byte, as `atob` returns
  * them. They can be sliced and concatenated like strings, and they compare in etcd's key order.
  */
-
-const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+import { prefixEnd as bytePrefixEnd } from "../lib/bytes.ts";
+import { encodeUtf8, tryDecodeUtf8 } from "../lib/utf8.ts";
 
 export const fromBase64 = (text: string | undefined): string => (text ? atob(text) : "");
 export const toBase64 = (binary: string): string => btoa(binary);
@@ -22,16 +22,10 @@ export function binaryOf(bytes: Uint8Array): string {
   return binary;
 }
 
-export const fromText = (text: string): string => binaryOf(new TextEncoder().encode(text));
+export const fromText = (text: string): string => binaryOf(encodeUtf8(text));
 
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
-export function textOf(binary: string): string | undefined {
-  try {
-    return utf8.decode(bytesOf(binary));
-  } catch {
-    return undefined;
-  }
-}
+export const textOf = (binary: string): string | undefined => tryDecodeUtf8(bytesOf(binary));
 
 /**
  * Formats a key for display, escaping unprintable bytes as `\xff` and backslashes as `\\`. Inverse of
@@ -60,13 +54,7 @@ export function parseKey(typed: string): string {
 export const rangeStart = (key: string): Uint8Array => bytesOf(key === "" ? "\0" : key);
 
 /** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
-export function prefixEnd(prefix: string): string {
-  for (let at = prefix.length - 1; at >= 0; at--) {
-    const code = prefix.charCodeAt(at);
-    if (code < 0xff) return prefix.slice(0, at) + String.fromCharCode(code + 1);
-  }
-  return "\0";
-}
+export const prefixEnd = (prefix: string): string => binaryOf(bytePrefixEnd(bytesOf(prefix)));
 
 /** Encodes a binary string as unpadded base64url. */
 export const toUrl = (binary: string): string =>
@@ -79,15 +67,4 @@ export function fromUrl(text: string): string {
   return fromText(text).replaceAll(/%([0-9a-f]{2})/gi, (_, hex) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   );
-}
-
-/** Formats a byte count with decimal units, such as `1.5 MB`. */
-export function humanBytes(count: number): string {
-  const units = ["B", "kB", "MB", "GB", "TB"];
-  let unit = 0;
-  while (count >= 1000 && unit < units.length - 1) {
-    count /= 1000;
-    unit++;
-  }
-  return `${count < 10 && unit > 0 ? count.toFixed(1) : Math.round(count)} ${units[unit]}`;
 }

@@ -2,6 +2,7 @@
  * DOM construction helpers. Content is only ever set as text or properties, so stored data is never parsed as
  * HTML.
  */
+import { messageOf } from "../lib/caught.ts";
 
 type Child = Node | string | number | undefined | false | null;
 type Properties = Readonly<Record<string, unknown>>;
@@ -70,8 +71,6 @@ export function notify(text: string, kind: "good" | "bad" = "good"): void {
   notices.append(notice);
   setTimeout(() => notice.remove(), kind === "good" ? 3_000 : 8_000);
 }
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** Wraps a button's handler: disables the button while it runs and shows any error as a notification. */
 export function action(run: () => Promise<unknown>): (event: Event) => void {

@@ -3,7 +3,7 @@
  * metrics are omitted.
  */
 
-import { humanBytes } from "./bytes.ts";
+import { humanBytes } from "../lib/human-bytes.ts";
 import type { MemberState } from "./cluster.ts";
 import { isDiskFull } from "./cluster.ts";
 import type { Fact } from "./facts.ts";

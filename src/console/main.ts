@@ -1,8 +1,9 @@
 /** The application shell: navigation, login, theme and the current view. */
 import { authenticate } from "../client/methods/auth.ts";
+import { messageOf } from "../lib/caught.ts";
 import { call, loginRequired, requiresLogin, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { h, hasDialog, messageOf, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
+import { h, hasDialog, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
 import { ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";

@@ -5,10 +5,12 @@ import { alarm, snapshot } from "../client/methods/maintenance.ts";
 import { hasReason } from "../errors/etcd-error.ts";
 import type { AlarmMember, Member, SnapshotResponse } from "../gen/plain.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../gen/services.ts";
+import { messageOf } from "../lib/caught.ts";
+import { humanBytes } from "../lib/human-bytes.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";
-import { bytesOf, humanBytes } from "./bytes.ts";
+import { bytesOf } from "./bytes.ts";
 import { type ClusterState, readState } from "./cluster.ts";
-import { messageOf, type Running } from "./dom.ts";
+import type { Running } from "./dom.ts";
 import { explore } from "./explore.ts";
 
 /** A member has no name until it has started once. */

@@ -3,8 +3,10 @@
  * scrolls into view. The browser lays out only the visible items (see style.css). Search results are shown as
  * a flat list. Loaded pages are read again when their keys change. In selection mode, each key and directory has a checkbox.
  */
+
+import { messageOf } from "../lib/caught.ts";
 import { displayKey, prefixEnd } from "./bytes.ts";
-import { h, messageOf, notify } from "./dom.ts";
+import { h, notify } from "./dom.ts";
 import { findKeys } from "./find.ts";
 import { type Entry, type LevelRange, nameOf, readLevel } from "./level.ts";
 import type { Selected } from "./selection.ts";

@@ -1,4 +1,5 @@
 /** etcdctl's exit statuses, and the errors that terminate a command. */
+import { messageOf } from "../lib/caught.ts";
 
 export const ExitCode = {
   success: 0,
@@ -50,6 +51,6 @@ export async function orExit<T>(
     return await work;
   } catch (error) {
     if (error instanceof Exit || error instanceof QuietExit) throw error;
-    throw new Exit(status, format(error instanceof Error ? error.message : String(error)), { cause: error });
+    throw new Exit(status, format(messageOf(error)), { cause: error });
   }
 }

@@ -1,7 +1,8 @@
 /** Builds requests from the flags and arguments of get, put and del. Also used for the lines of `txn`. */
-import { prefixEnd } from "../client/prefix-end.ts";
+
 import type { PlainInit } from "../codec/services.ts";
 import type { DeleteRangeRequest, PutRequest, RangeRequest } from "../gen/plain.ts";
+import { prefixEnd } from "../lib/bytes.ts";
 import type { FlagValues } from "../lib/command-line/flags.ts";
 import { badArguments, Exit, ExitCode } from "./exit.ts";
 import type { CtlIo } from "./io.ts";

@@ -12,10 +12,11 @@ import { type EtcdLog, readEtcdLog } from "../etcd-wal/read-log.ts";
 import { latestSnapshot } from "../etcd-wal/snapshot-file.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
+import { decodeUtf8 } from "../lib/utf8.ts";
 import { formatMinor, isBefore, oldestPeer, parseVersion } from "../lib/versions.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, confStateRow, metaBucket } from "../membership/conf-state-row.ts";
-import { formatId, fromUtf8 } from "../membership/member.ts";
+import { formatId } from "../membership/member.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
 import { isFileLocked } from "../runtime/file-lock.ts";
@@ -188,7 +189,7 @@ async function checkClusterVersion({ file, options, confState, log }: Source): P
   if (options.index <= voters.length && log.entries.length === 0) return;
   const { cluster, clusterVersionKey } = membershipBuckets;
   const row = await readFileRow(file, cluster, clusterVersionKey);
-  const version = row && parseVersion(fromUtf8(row));
+  const version = row && parseVersion(decodeUtf8(row));
   const oldest = parseVersion(oldestPeer)!;
   // The cluster version is 3.0 until the members have reported their versions.
   if (!version || version.minor === 0 || !isBefore(version, oldest)) return;

@@ -5,9 +5,10 @@ import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import { noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
 import { confStateRow } from "../membership/conf-state-row.ts";
-import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../membership/member.ts";
+import { computeClusterId, formatId, type Member, memberToJson } from "../membership/member.ts";
 import { initialMembers, sha1 } from "../replication/initial-members.ts";
 import { createWal } from "./create-wal.ts";
 import { type MemberDirs, stageMember } from "./staging.ts";
@@ -76,7 +77,11 @@ function newCluster(
 /** Returns the backend rows for the cluster's members and Raft configuration. */
 export function clusterRows({ members, confState }: NewCluster): readonly MetaChange[] {
   const rows = members.map((member) => {
-    return { bucket: membershipBuckets.members, key: formatId(member.id), value: utf8(memberToJson(member)) };
+    return {
+      bucket: membershipBuckets.members,
+      key: formatId(member.id),
+      value: encodeUtf8(memberToJson(member)),
+    };
   });
   return [...rows, confStateRow(confState)];
 }

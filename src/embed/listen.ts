@@ -1,5 +1,6 @@
 /** Opens the client and metrics listeners. The peer listener is in peer-port.ts. */
 import type { Config } from "../config/config.ts";
+import { stackOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
 import { openFilesMax } from "../runtime/process-stats.ts";
 import type { Authenticator } from "../transport/admission/account.ts";
@@ -155,7 +156,7 @@ function observerOf(logger: Logger): TransportObserver {
   return {
     onInternalError: (cause) => {
       logger.error("request handler failed", {
-        error: cause instanceof Error ? (cause.stack ?? cause.message) : String(cause),
+        error: stackOf(cause),
       });
     },
     onConnectionError: (cause, peer) => {

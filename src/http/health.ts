@@ -1,5 +1,6 @@
 /** etcd's /health, /livez and /readyz endpoints. */
 import type { Context, Hono } from "hono";
+import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { httpError, textResponse } from "./text-response.ts";
@@ -92,7 +93,7 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
     await source.tryRead(serializable);
     return "";
   } catch (error) {
-    return outage() ?? `RANGE ERROR:${error instanceof Error ? error.message : error}`;
+    return outage() ?? `RANGE ERROR:${messageOf(error)}`;
   }
 }
 
@@ -101,10 +102,7 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
     let lines = "";
     let failed = false;
     for (const name of names) {
-      const error = await checks[name]!().then(
-        () => undefined,
-        (cause: unknown) => (cause instanceof Error ? cause.message : String(cause)),
-      );
+      const error = await checks[name]!().then(() => undefined, messageOf);
       lines += error === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`;
       failed ||= error !== undefined;
       recordCheck(metrics, type, name, error === undefined);

@@ -1,7 +1,6 @@
 import type { Steps } from "../lib/steps.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { systemClock } from "../runtime/system-clock.ts";
-
-const encoder = new TextEncoder();
 
 /**
  * Setting this header to `no` makes nginx forward each response chunk immediately instead of buffering it.
@@ -38,7 +37,7 @@ export function streamOf(
         await yieldIfOverBudget();
         const chunk = await next();
         if (chunk === undefined) controller.close();
-        else controller.enqueue(typeof chunk === "string" ? encoder.encode(chunk) : chunk);
+        else controller.enqueue(typeof chunk === "string" ? encodeUtf8(chunk) : chunk);
       },
       cancel,
     },

@@ -1,5 +1,8 @@
 /** Operations on byte arrays. */
 
+/** The empty array, shared by all modules. Its buffer must never be transferred to another thread. */
+export const noBytes: Uint8Array = new Uint8Array(0);
+
 /**
  * `Buffer.compare`, which is faster for long arrays. Looked up dynamically so that this file compiles without
  * runtime types.
@@ -31,4 +34,15 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
     at += part.length;
   }
   return bytes;
+}
+
+/**
+ * Returns the exclusive range end for the keys that start with `prefix`, or `\0` (the end of the key space)
+ * if there is no such bound.
+ */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
+  const end = new Uint8Array(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  if (end.length === 0) return Uint8Array.of(0);
+  end[end.length - 1]!++;
+  return end;
 }

@@ -16,8 +16,9 @@ const messages: Readonly<Record<string, string>> = {
   EROFS: "read-only file system",
 };
 
-/** Returns Go's message for the error's `code`, or the error's own message if the code is unknown. */
-export function errnoMessage(cause: unknown): string {
-  const { code, message } = cause as NodeJS.ErrnoException;
-  return (code !== undefined && messages[code]) || message;
-}
+/** Returns Go's message for the error's `code`, or undefined if the code is unknown. */
+export const knownErrnoMessage = (cause: unknown): string | undefined =>
+  messages[(cause as NodeJS.ErrnoException | undefined)?.code ?? ""];
+
+/** Like `knownErrnoMessage`, but falls back to the error's own message. */
+export const errnoMessage = (cause: unknown): string => knownErrnoMessage(cause) ?? (cause as Error).message;

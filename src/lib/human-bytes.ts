@@ -5,7 +5,7 @@
 const units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"] as const;
 
 export function humanBytes(bytes: number): string {
-  if (bytes < 10) return `${bytes} B`;
+  if (bytes < 10) return `${Math.round(bytes)} B`;
   const power = Math.min(units.length - 1, Math.floor(Math.log(bytes) / Math.log(1000) + 1e-12));
   const value = Math.floor((bytes / 1000 ** power) * 10 + 0.5) / 10;
   return `${value < 10 ? value.toFixed(1) : halfToEven(value)} ${units[power]}`;

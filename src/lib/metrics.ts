@@ -4,6 +4,7 @@
  * Written by hand because metrics are updated for every request and event. A counter is a plain numeric
  * field, and labels are resolved once when the series is created, never on update.
  */
+import { binarySearch } from "./binary-search.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -39,15 +40,9 @@ export class Histogram {
   }
 
   observe(value: number): void {
-    let low = 0;
+    const { bounds } = this;
     // Fast path: most observed durations fall into the first bucket.
-    let high = value <= this.bounds[0]! ? 0 : this.bounds.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (value <= this.bounds[middle]!) high = middle;
-      else low = middle + 1;
-    }
-    this.counts[low]! += 1;
+    this.counts[value <= bounds[0]! ? 0 : bucketOf(bounds, value)]! += 1;
     this.sum += value;
     this.count++;
   }
@@ -193,3 +188,6 @@ function goFloat(value: number): string {
   const power = Number(exponent);
   return `${mantissa}e${power < 0 ? "-" : "+"}${String(Math.abs(power)).padStart(2, "0")}`;
 }
+
+const bucketOf = (bounds: readonly number[], value: number): number =>
+  binarySearch(bounds.length, (at) => value <= bounds[at]!);

@@ -6,16 +6,8 @@ import type { MetaChange } from "../backend/backend.ts";
 import type { ConfState } from "../codec/raftpb/entry.ts";
 import { errors } from "../errors/table.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
-import {
-  compareIds,
-  formatId,
-  fromUtf8,
-  type Member,
-  memberFromJson,
-  memberFromRow,
-  memberToJson,
-  utf8,
-} from "./member.ts";
+import { decodeUtf8, encodeUtf8 } from "../lib/utf8.ts";
+import { compareIds, formatId, type Member, memberFromJson, memberFromRow, memberToJson } from "./member.ts";
 import { findRowMismatches, memberInRaft, type RowMismatch, roleInRaft } from "./raft-members.ts";
 
 /** raftpb.ConfChangeType. */
@@ -86,11 +78,11 @@ export class Cluster {
     }
     this.#loadMembers(members, confState);
     const version = cluster.get(membershipBuckets.clusterVersionKey);
-    this.#version = version && fromUtf8(version);
+    this.#version = version && decodeUtf8(version);
     const downgrade = cluster.get(membershipBuckets.downgradeKey);
     this.#downgrade = { enabled: false, targetVersion: "" };
     if (downgrade) {
-      const fields = JSON.parse(fromUtf8(downgrade)) as Record<string, unknown>;
+      const fields = JSON.parse(decodeUtf8(downgrade)) as Record<string, unknown>;
       this.#downgrade = {
         enabled: fields["enabled"] === true,
         targetVersion: String(fields["target-version"] ?? ""),
@@ -224,7 +216,7 @@ export class Cluster {
         const { removed } = membershipBuckets;
         return [
           ...this.#rowsWith(nodeId),
-          { bucket: removed, key: formatId(nodeId), value: utf8("removed") },
+          { bucket: removed, key: formatId(nodeId), value: encodeUtf8("removed") },
         ];
       }
       case ConfChangeType.updateNode: {
@@ -245,14 +237,14 @@ export class Cluster {
   applyVersion(version: string): MetaChange[] {
     this.#version = version;
     const { cluster, clusterVersionKey } = membershipBuckets;
-    return [{ bucket: cluster, key: clusterVersionKey, value: utf8(version) }];
+    return [{ bucket: cluster, key: clusterVersionKey, value: encodeUtf8(version) }];
   }
 
   applyDowngrade(downgrade: DowngradeInfo): MetaChange[] {
     this.#downgrade = downgrade;
     const { cluster, downgradeKey } = membershipBuckets;
     const json = JSON.stringify({ "target-version": downgrade.targetVersion, enabled: downgrade.enabled });
-    return [{ bucket: cluster, key: downgradeKey, value: utf8(json) }];
+    return [{ bucket: cluster, key: downgradeKey, value: encodeUtf8(json) }];
   }
 
   #save(member: Member): MetaChange[] {
@@ -266,7 +258,7 @@ export class Cluster {
     this.#staleRows.clear();
     return [...ids].map((id) => {
       const member = this.#members.get(id);
-      const value = member && utf8(memberToJson(member));
+      const value = member && encodeUtf8(memberToJson(member));
       return { bucket: membershipBuckets.members, key: formatId(id), value };
     });
   }

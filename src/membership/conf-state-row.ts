@@ -5,13 +5,13 @@
 import type { Backend, MetaChange } from "../backend/backend.ts";
 import type { ConfState } from "../codec/raftpb/entry.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { fromUtf8, utf8 } from "./member.ts";
+import { decodeUtf8, encodeUtf8 } from "../lib/utf8.ts";
 
 export const metaBucket = "meta";
 export const confStateKey = "confState";
 
 export function confStateRow(state: ConfState): MetaChange {
-  return { bucket: metaBucket, key: confStateKey, value: utf8(confStateToJson(state)) };
+  return { bucket: metaBucket, key: confStateKey, value: encodeUtf8(confStateToJson(state)) };
 }
 
 /** Reads the stored ConfState; undefined if no entry was ever applied to the backend. */
@@ -37,7 +37,7 @@ export function confStateToJson(state: ConfState): string {
 
 export function confStateFromJson(bytes: Uint8Array): ConfState {
   // Quote the IDs first: parsing them as numbers would lose precision.
-  const quoted = fromUtf8(bytes).replaceAll(/\d+/g, '"$&"');
+  const quoted = decodeUtf8(bytes).replaceAll(/\d+/g, '"$&"');
   const fields = JSON.parse(quoted) as Record<string, unknown>;
   const ids = (name: string): MemberId[] => {
     const list = fields[name];

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it } from "node:test";
 import type { MemberId } from "../lib/ids.ts";
-import { computeClusterId, computeMemberId, formatId, memberFromJson, memberToJson, utf8 } from "./member.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
+import { computeClusterId, computeMemberId, formatId, memberFromJson, memberToJson } from "./member.ts";
 
 const sha1 = (bytes: Uint8Array) => createHash("sha1").update(bytes).digest();
 
@@ -39,7 +40,7 @@ describe("member", () => {
 
   it("encodes UTF-8", () => {
     for (const text of ["", "plain", "größe €", "𝄞%41"]) {
-      assert.deepEqual(utf8(text), new Uint8Array(Buffer.from(text)));
+      assert.deepEqual(encodeUtf8(text), new Uint8Array(Buffer.from(text)));
     }
   });
 });

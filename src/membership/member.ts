@@ -3,6 +3,7 @@
  * etclite members can share a cluster and restore each other's backups.
  */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { decodeUtf8, encodeUtf8 } from "../lib/utf8.ts";
 
 export interface Member {
   readonly id: MemberId;
@@ -27,7 +28,7 @@ export function computeMemberId(
   unixSeconds?: number,
 ): MemberId {
   const text = [...peerUrls].sort().join("") + token + (unixSeconds === undefined ? "" : String(unixSeconds));
-  return bigEndian64(sha1(utf8(text))) as MemberId;
+  return bigEndian64(sha1(encodeUtf8(text))) as MemberId;
 }
 
 /**
@@ -82,7 +83,7 @@ export function memberFromJson(id: MemberId, json: string): Member & { isPromote
 
 /** Parses a row of etcd's "members" bucket. */
 export function memberFromRow(key: string, value: Uint8Array): Member {
-  return memberFromJson(BigInt(`0x${key}`) as MemberId, fromUtf8(value));
+  return memberFromJson(BigInt(`0x${key}`) as MemberId, decodeUtf8(value));
 }
 
 function strings(value: unknown): string[] {
@@ -91,23 +92,4 @@ function strings(value: unknown): string[] {
 
 function bigEndian64(bytes: Uint8Array): bigint {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(0);
-}
-
-/** Encodes UTF-8 without TextEncoder, which is not part of ECMAScript. */
-export function utf8(text: string): Uint8Array {
-  const escaped = encodeURIComponent(text);
-  const bytes: number[] = [];
-  for (let i = 0; i < escaped.length; i++) {
-    if (escaped[i] === "%") {
-      bytes.push(Number.parseInt(escaped.slice(i + 1, i + 3), 16));
-      i += 2;
-    } else bytes.push(escaped.charCodeAt(i));
-  }
-  return Uint8Array.from(bytes);
-}
-
-export function fromUtf8(bytes: Uint8Array): string {
-  let escaped = "";
-  for (const byte of bytes) escaped += `%${byte.toString(16).padStart(2, "0")}`;
-  return decodeURIComponent(escaped);
 }

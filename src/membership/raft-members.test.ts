@@ -4,8 +4,9 @@ import type { MetaChange } from "../backend/backend.ts";
 import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import { errors } from "../errors/table.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { decodeUtf8, encodeUtf8 } from "../lib/utf8.ts";
 import { Cluster, ConfChangeType, type MemberChange } from "./cluster.ts";
-import { formatId, fromUtf8, type Member, memberToJson, utf8 } from "./member.ts";
+import { formatId, type Member, memberToJson } from "./member.ts";
 import { rowMismatches } from "./raft-members.ts";
 
 const localId = 1n as MemberId;
@@ -27,8 +28,8 @@ const raft = (voters: bigint[], learners: bigint[] = []): ConfState => ({
 function load(rows: readonly Member[], state: ConfState | undefined, removed: bigint[] = []): Cluster {
   const cluster = new Cluster(7n as ClusterId, localId, 1);
   cluster.load(
-    new Map(rows.map((member) => [formatId(member.id), utf8(memberToJson(member))])),
-    new Map(removed.map((id) => [formatId(id), utf8("removed")])),
+    new Map(rows.map((member) => [formatId(member.id), encodeUtf8(memberToJson(member))])),
+    new Map(removed.map((id) => [formatId(id), encodeUtf8("removed")])),
     new Map(),
     state,
   );
@@ -39,7 +40,9 @@ const listOf = (cluster: Cluster) => cluster.members().map(({ id, isLearner }) =
 const mismatchesOf = (cluster: Cluster) =>
   cluster.rowMismatches.map(({ id, mismatch }) => [Number(id), mismatch]);
 const textOf = (changes: readonly MetaChange[]) =>
-  Object.fromEntries(changes.map(({ bucket, key, value }) => [`${bucket} ${key}`, value && fromUtf8(value)]));
+  Object.fromEntries(
+    changes.map(({ bucket, key, value }) => [`${bucket} ${key}`, value && decodeUtf8(value)]),
+  );
 
 const remove = (id: bigint): MemberChange => ({
   type: ConfChangeType.removeNode,

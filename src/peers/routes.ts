@@ -1,4 +1,6 @@
 /** Routes requests on the peer port. */
+
+import { stackOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
@@ -89,7 +91,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     handled?.catch((error: unknown) => {
       logger.error("peer request handler failed", {
         path: exchange.path,
-        error: error instanceof Error ? (error.stack ?? error.message) : String(error),
+        error: stackOf(error),
       });
       exchange.sendError(500, "Internal Server Error");
     });

@@ -6,7 +6,7 @@
 
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import { type ConfState, EntryType } from "../codec/raftpb/entry.ts";
-import { noBytes } from "../codec/raftpb/message.ts";
+import { noBytes } from "../lib/bytes.ts";
 import { noMember } from "../lib/ids.ts";
 import { maybeCommit } from "./commit.ts";
 import { applyChange } from "./confchange/changer.ts";

@@ -1,8 +1,8 @@
 /** Role transitions (Raft paper, figure 4). */
 
 import { EntryType } from "../codec/raftpb/entry.ts";
-import { noBytes } from "../codec/raftpb/message.ts";
 import { assert } from "../lib/assert.ts";
+import { noBytes } from "../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import type { Raft } from "./raft.ts";
 

@@ -3,7 +3,8 @@
  * dispatches by role.
  */
 
-import { type Message, MessageType, noBytes } from "../codec/raftpb/message.ts";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
+import { noBytes } from "../lib/bytes.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { stepCandidate } from "./candidate.ts";
 import {

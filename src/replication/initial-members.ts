@@ -3,15 +3,9 @@ import { createHash } from "node:crypto";
 import { encodeConfChange } from "../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { ConfChangeType } from "../membership/cluster.ts";
-import {
-  compareIds,
-  computeMemberId,
-  formatId,
-  type Member,
-  memberToJson,
-  utf8,
-} from "../membership/member.ts";
+import { compareIds, computeMemberId, formatId, type Member, memberToJson } from "../membership/member.ts";
 
 export const sha1 = (bytes: Uint8Array): Uint8Array => createHash("sha1").update(bytes).digest();
 
@@ -44,7 +38,7 @@ export function bootstrapEntries(members: readonly Member[]): Entry[] {
       id: 0n,
       type: ConfChangeType.addNode,
       nodeId: member.id,
-      context: utf8(memberToJson(member)),
+      context: encodeUtf8(memberToJson(member)),
     }),
   }));
 }

@@ -5,8 +5,8 @@
  */
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
-import { noBytes } from "../codec/raftpb/message.ts";
 import type { V2Request } from "../codec/v2-request.ts";
+import { noBytes } from "../lib/bytes.ts";
 import { memberFromJson } from "../membership/member.ts";
 import { memberOfAttributes, versionKey } from "../membership/v2-store.ts";
 import { clusterMemberAttrSet } from "./cluster/member-attr-set.ts";

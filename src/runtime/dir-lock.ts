@@ -9,6 +9,7 @@
  */
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join } from "node:path";
+import { messageOf } from "../lib/caught.ts";
 import { diagnoseDatabaseAccess } from "./access-error.ts";
 import { chownFileToDirOwner } from "./dir-owner.ts";
 import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "./sqlite.ts";
@@ -56,7 +57,7 @@ export async function lockDir(dir: string): Promise<DirLock> {
     database?.close();
     if (isBusy(error)) throw new DirInUseError(dir);
     const failure = diagnoseDatabaseAccess(path);
-    const reason = failure?.reason ?? (error instanceof Error ? error.message : String(error));
+    const reason = failure?.reason ?? messageOf(error);
     throw new Error(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
   }
   const lock = database;

@@ -5,6 +5,8 @@
  * bulk reads. Backpressure depends only on the server's own backlog. A watcher whose client does not read leaves the synced
  * set, so it never slows a writer.
  */
+
+import { toError } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 
@@ -100,7 +102,7 @@ export class WatchDriver {
       if (withCatchUps) this.#catchUp();
     } catch (error) {
       this.#hasFailed = true;
-      onFatal(error instanceof Error ? error : new Error(String(error)));
+      onFatal(toError(error));
       return;
     } finally {
       this.#isRunning = false;

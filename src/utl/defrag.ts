@@ -3,6 +3,7 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { valueFileOf } from "../backend/sqlite/value-file.ts";
 import { openStopped, storeOf } from "../datadir/open-stopped.ts";
+import { messageOf } from "../lib/caught.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { exists } from "../runtime/exists.ts";
@@ -44,7 +45,7 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
     }
     return ExitCode.success;
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     return failWith(output, ExitCode.error, `Failed to defragment etcd data[${dataDir}] (${reason})`);
   }
 }

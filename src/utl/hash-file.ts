@@ -13,6 +13,7 @@ import { errors } from "../errors/table.ts";
 import { toBinaryKey } from "../lib/binary-key.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Disk } from "../lib/disk.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
 import { keyBucket } from "../state/snapshot/etcd-buckets.ts";
 import { readPosition } from "../state/snapshot/file-position.ts";
@@ -25,8 +26,6 @@ export interface HashKv {
   /** -1 if there was no compaction. */
   readonly compactRevision: number;
 }
-
-const encoder = new TextEncoder();
 
 /**
  * Hashes the history up to `revision`, where 0 means the latest.
@@ -73,7 +72,7 @@ class FileHasher {
     if (requested > this.#latestRevision) throw errors.futureRev();
     const hashRevision = requested === 0 ? this.#latestRevision : requested;
     const kept = compacted > 0 ? await this.#keptAt(hashRevision) : undefined;
-    let hash = crc32c(encoder.encode(keyBucket));
+    let hash = crc32c(encodeUtf8(keyBucket));
     for await (const { ordinal, main, isTombstone, row, value } of this.#history()) {
       if (main > hashRevision) break;
       if (main <= this.#compactRevision && kept !== undefined && !kept.has(ordinal)) continue;

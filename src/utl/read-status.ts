@@ -7,6 +7,7 @@ import { decodeKeyValue } from "../codec/key-value.ts";
 import { toBinaryKey } from "../lib/binary-key.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Disk } from "../lib/disk.ts";
+import { encodeUtf8 } from "../lib/utf8.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
 import { keyBucket, positionKeys } from "../state/snapshot/etcd-buckets.ts";
 import { decodeRevisionKey } from "../state/snapshot/revision-key.ts";
@@ -24,8 +25,6 @@ export interface SnapshotStatus {
   /** The storage version; empty before etcd 3.6. */
   readonly version: string;
 }
-
-const encoder = new TextEncoder();
 
 /** @throws Error if the file fails its integrity check. */
 export async function readStatus(disk: Disk, path: string): Promise<SnapshotStatus> {
@@ -64,7 +63,7 @@ class StatusReader {
   }
 
   async #readBucket(name: string, root: BucketRoot): Promise<void> {
-    this.#hash = crc32c(encoder.encode(name), this.#hash);
+    this.#hash = crc32c(encodeUtf8(name), this.#hash);
     for await (const { page, rows } of readLeaves(this.#file, root)) {
       for (const { key, value, isBucket } of rows) {
         this.#hash = crc32c(key, this.#hash);

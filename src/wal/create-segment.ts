@@ -3,6 +3,7 @@
  * once it is durable, so an invalid segment header always indicates corruption rather than a crash.
  */
 import type { Entry } from "../codec/raftpb/entry.ts";
+import { noBytes } from "../lib/bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { type SegmentHeader, segmentHeaderBytes, writeSegmentHeader } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
@@ -58,8 +59,6 @@ export async function createSegment(options: CreateSegmentOptions): Promise<Open
   return { name, file: opened, salt, firstFrameEnd: end, position: end, chain, sizeBytes: end };
 }
 
-const emptyBytes = new Uint8Array();
-
 function encodeInitialBytes(
   options: CreateSegmentOptions,
   name: SegmentName,
@@ -85,7 +84,7 @@ function encodeInitialBytes(
     salt,
     chain: headerChecksum,
     durable: options.sync,
-    sectorPrefix: emptyBytes,
+    sectorPrefix: noBytes,
   };
   const { bytes } = frame.finish(location, () => 0);
   const all = new Uint8Array(segmentHeaderBytes + bytes.length);

@@ -5,6 +5,7 @@
 
 import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import { fail } from "../lib/assert.ts";
+import { toError } from "../lib/caught.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { SegmentCursor } from "./entry-cursor.ts";
@@ -275,7 +276,7 @@ export class GroupCommit implements Wal {
         writing ??= this.#writeNext();
       }
     } catch (error) {
-      this.#fail(error instanceof Error ? error : new Error(String(error)));
+      this.#fail(toError(error));
     }
     this.#started = false;
     for (const resolve of this.#idleWaiters.splice(0)) resolve();

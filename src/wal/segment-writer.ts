@@ -1,5 +1,6 @@
 /** Appends frames to the latest segment, one at a time, and rotates to a new segment when it is full. */
 
+import { noBytes } from "../lib/bytes.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import { confirmRead } from "../runtime/confirm-read.ts";
@@ -27,8 +28,6 @@ const zeroFillBytesMin = 64 * 1024;
 const zeroFillBytesMax = 512 * 1024;
 const zeroFillFlushes = 8;
 const pageBytes = 4096;
-
-const emptyBytes = new Uint8Array();
 
 export interface SegmentFile {
   readonly name: SegmentName;
@@ -101,7 +100,7 @@ export class SegmentWriter {
     // Never rotate an empty segment: an oversized frame gets a segment to itself.
     while (full && !this.#isEmpty()) await this.#rotate(before).catch((error) => this.#waitIfDiskFull(error));
     const { sync } = this.#options;
-    const sectorPrefix = sync ? (this.#sectorPrefix ?? (await this.#readSectorPrefix())) : emptyBytes;
+    const sectorPrefix = sync ? (this.#sectorPrefix ?? (await this.#readSectorPrefix())) : noBytes;
     const { file, name, salt } = this.#open;
     const location = { position: this.#position, salt, chain: this.#chain, durable: sync, sectorPrefix };
     const { frameBytes, bytes } = frame.finish(location, (end) => this.#zerosAfter(end));

@@ -4,6 +4,7 @@
 
 import type { EntryRun } from "../codec/entry-record.ts";
 import type { Entry, HardState, LogPosition, SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
@@ -169,7 +170,7 @@ export class WalIoError extends Error {
   readonly code: string;
   constructor(operation: string, file: string, cause: unknown) {
     const code = (cause as { code?: unknown } | undefined)?.code;
-    const text = cause instanceof Error ? cause.message : String(cause);
+    const text = messageOf(cause);
     const description = typeof code === "string" ? errnoMessages[code] : undefined;
     super(
       `wal: cannot ${operation} ${file}: ${description === undefined ? text : `${description} (${code})`}`,

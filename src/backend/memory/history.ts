@@ -2,6 +2,8 @@
  * All versions in (modRevision, sub) order, stored in blocks. Appends are cheap, a lookup takes two binary
  * searches, and a removal rewrites only the affected blocks.
  */
+
+import { binarySearch } from "../../lib/binary-search.ts";
 import type { Version } from "../backend.ts";
 
 const blockRows = 512;
@@ -10,17 +12,9 @@ function isAfter(version: Version, revision: number, sub: number): boolean {
   return version.modRevision > revision || (version.modRevision === revision && version.sub > sub);
 }
 
-/** Binary search for the first item that satisfies a monotonic predicate. */
-function firstWhere<T>(items: readonly T[], predicate: (item: T) => boolean): number {
-  let low = 0;
-  let high = items.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (predicate(items[middle]!)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
-}
+/** Returns the index of the first item that satisfies a monotonic predicate. */
+const firstWhere = <T>(items: readonly T[], predicate: (item: T) => boolean): number =>
+  binarySearch(items.length, (at) => predicate(items[at]!));
 
 export class History {
   /** No block is empty. */

@@ -3,6 +3,8 @@
  * always equals `position`, so that the log is not retained for a store that cannot recover from it.
  */
 import { assert } from "../../lib/assert.ts";
+import { binarySearch } from "../../lib/binary-search.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import { SortedMap } from "../../lib/sorted-map.ts";
 import type {
@@ -37,7 +39,6 @@ const versionOverheadBytes = 120;
 
 /** The size reported for an empty store. It must be nonzero because etcdctl divides by it. */
 const emptyBytes = 4096;
-const noBytes = new Uint8Array(0);
 
 export class MemoryBackend implements Backend {
   readonly name = "memory";
@@ -325,14 +326,7 @@ export class MemoryBackend implements Backend {
 function countUntil(versions: readonly Version[], revision: number): number {
   // Fast path: most reads are for the latest version.
   if (versions[versions.length - 1]!.modRevision <= revision) return versions.length;
-  let low = 0;
-  let high = versions.length - 1;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (versions[middle]!.modRevision <= revision) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(versions.length, (at) => versions[at]!.modRevision > revision);
 }
 
 function latestAt(versions: readonly Version[], revision: number): Version | undefined {

@@ -7,6 +7,7 @@
  */
 import { endianness } from "node:os";
 import { assert } from "../../lib/assert.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { crc32 } from "../../runtime/crc32.ts";
 import type { StateRow } from "./schema.ts";
 
@@ -87,12 +88,10 @@ export function leasedCheck(lease: Uint8Array, key: Uint8Array): number {
   return crc32(key, crc32(lease)) | 0;
 }
 
-const encoder = new TextEncoder();
-
 export function metaCheck(bucket: string, key: Uint8Array, value: Uint8Array): number {
   if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noCheck;
   // Include the key length, so that a shifted boundary between key and value is detected.
-  const head = encoder.encode(`${bucket}\0${key.length}\0`);
+  const head = encodeUtf8(`${bucket}\0${key.length}\0`);
   return crc32(value, crc32(key, crc32(head))) | 0;
 }
 

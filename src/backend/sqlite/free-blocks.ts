@@ -5,10 +5,11 @@
  * Each free extent is a row whose key is its end and whose value is its start. Free extents are never adjacent.
  * The row with the empty key holds the `BlockTotals`. Numbers are six bytes, big-endian.
  */
+
+import { noBytes } from "../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { pragmaValue } from "./connection.ts";
-import { noBytes } from "./heads.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { type MetaRow, schemaVersionWithValueFile } from "./schema.ts";
 import type { Extent } from "./value-file.ts";

@@ -3,8 +3,6 @@ import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import type { BinaryKey, Version, VersionHead } from "../backend.ts";
 import type { HeadRow } from "./schema.ts";
 
-export const noBytes = new Uint8Array(0);
-
 /** The last lease decoded. Consecutive rows often share a lease, and creating a bigint is expensive. */
 let lastHigh = 0;
 let lastLow = 0;

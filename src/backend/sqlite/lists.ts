@@ -1,5 +1,6 @@
 /** Ordered reads of the history, a lease's keys and the metadata buckets. */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type {
@@ -11,7 +12,7 @@ import type {
   VersionSize,
 } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { leaseBytes, leaseOf, noBytes, versionFrom } from "./heads.ts";
+import { leaseBytes, leaseOf, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";

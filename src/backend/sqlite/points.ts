@@ -1,10 +1,11 @@
 /** Single-key reads. */
 import { fromBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, Version, VersionHead } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { HeadTable } from "./head-tables.ts";
-import { headFrom, noBytes, versionFrom } from "./heads.ts";
+import { headFrom, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { KnownKeys } from "./known-keys.ts";
 import type { PastReader } from "./past.ts";

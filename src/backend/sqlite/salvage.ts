@@ -5,6 +5,7 @@
 
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { crc32 } from "../../runtime/crc32.ts";
 import type { SqliteDatabase } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
@@ -15,7 +16,7 @@ import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
-import { noBytes, versionFrom } from "./heads.ts";
+import { versionFrom } from "./heads.ts";
 import {
   type CurRow,
   fileName,

@@ -1,5 +1,6 @@
 /** Range scans. */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import {
   type BinaryKey,
@@ -12,7 +13,7 @@ import {
 } from "../backend.ts";
 import type { DeletedReader } from "./deleted.ts";
 import { curColumns, HeadTable, justAbove } from "./head-tables.ts";
-import { noBytes, versionFrom } from "./heads.ts";
+import { versionFrom } from "./heads.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import { joined, verifyJoined } from "./points.ts";
 import type { CurRow, LogRow } from "./schema.ts";

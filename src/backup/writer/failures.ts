@@ -1,4 +1,6 @@
 /** Tracks consecutive target failures, with exponential backoff for both retries and log messages. */
+
+import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter } from "../../lib/metrics.ts";
@@ -40,7 +42,7 @@ export class Failures {
     this.#logIntervalMs = Math.min(Math.max(this.#logIntervalMs * 2, backoffMsMax), logIntervalMsMax);
     this.#logAtMs = nowMs + this.#logIntervalMs;
     this.#logger.warn("failed to back up; trying again", {
-      error: error instanceof Error ? error.message : String(error),
+      error: messageOf(error),
       failures: this.#count,
     });
   }

@@ -2,6 +2,8 @@
  * Maps times to applied indexes for point-in-time recovery. A point is recorded every second while there are
  * writes.
  */
+
+import { binarySearch } from "../../lib/binary-search.ts";
 import type { AppliedPoint, RecoveryPointsFile } from "./recovery-points-file.ts";
 
 /** Enough for several hours of continuous writes. Beyond that, points are downsampled. */
@@ -60,14 +62,7 @@ export class RecoveryPointIndex {
   }
 
   #firstAfter(index: number): number {
-    let low = 0;
-    let high = this.#points.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#points[middle]!.index > index) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return binarySearch(this.#points.length, (at) => this.#points[at]!.index > index);
   }
 
   /** Drops every second point, so the oldest points end up the sparsest. */

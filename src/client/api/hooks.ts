@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noConsole: an application's console is the only log that the client has
 /** Tells the application about the connection's state and about errors that the client retries. */
 import { EtcdError } from "../../errors/etcd-error.ts";
+import { toError } from "../../lib/caught.ts";
 import { ClientError } from "../client-error.ts";
 import type { ConnectionState, EtcdClient } from "./etcd-client.ts";
 import { plainText, reworded } from "./keyspace.ts";
@@ -45,7 +46,7 @@ export class Hooks {
   };
 
   readonly onRetry = (cause: unknown): void => {
-    let error = cause instanceof Error ? cause : new Error(String(cause));
+    let error = toError(cause);
     if (cause instanceof EtcdError) error = new ClientError(cause, plainText(cause));
     else if (cause instanceof ClientError && cause.constructor === ClientError) error = reworded(cause);
     const { onRetry } = this.#options;

@@ -3,11 +3,11 @@ import type { PlainInit } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { KeyValue as KeyValueFields } from "../../gen/plain.ts";
+import { noBytes, prefixEnd } from "../../lib/bytes.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";
 import type { Method } from "../methods/method.ts";
-import { prefixEnd } from "../prefix-end.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
 import { type Bytes, joinBytes } from "../text.ts";
 import { childController, pause } from "../waiting.ts";
@@ -47,7 +47,6 @@ export const rangeRules: Rules = { prefix: rule.boolean, end: rule.bytes };
 
 /** Longer than the server's request timeout of 7 s, so that a write usually ends with the server's own error. */
 const defaultTimeoutMs = 15_000;
-const noBytes: Uint8Array = new Uint8Array(0);
 const slash = 0x2f;
 /** How long `close` waits for revocations. Leases that remain expire after their TTL. */
 const closeWaitMs = 5_000;

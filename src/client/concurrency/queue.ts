@@ -5,10 +5,10 @@
 import type { PlainInit } from "../../codec/services.ts";
 import { errors } from "../../errors/table.ts";
 import type { Event, KeyValue, RangeRequest, RangeResponse } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import { ClientError, CompactedError, LeaseLostError } from "../client-error.ts";
 import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
-import { prefixEnd } from "../prefix-end.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "../rpc-client.ts";
 import { toText } from "../text.ts";
 import { Watcher, type WatchRange } from "../watcher.ts";

@@ -10,7 +10,7 @@ import {
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
 } from "../../gen/services.ts";
-import { prefixEnd } from "../prefix-end.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import { joinBytes, toBytes } from "../text.ts";
 
 /** The common prefix of all waiter keys under `name`. */

@@ -1,9 +1,10 @@
 /** The calls that a new member makes to a discovery service, which is another etcd cluster. */
 import type { KeyValue } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Client } from "../client.ts";
 import { put, range } from "../methods/kv.ts";
 import { watch } from "../methods/watch.ts";
-import { prefixEnd } from "../prefix-end.ts";
 import type { RegisteredMember } from "./registry.ts";
 
 export interface DiscoveryService {
@@ -16,7 +17,6 @@ export interface DiscoveryService {
   changes(prefix: string, revision: bigint): AsyncIterable<RegisteredMember>;
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 const memberOf = ({ key, value, create_revision }: KeyValue): RegisteredMember => ({
@@ -31,17 +31,17 @@ const memberOf = ({ key, value, create_revision }: KeyValue): RegisteredMember =
 export function discoveryService(client: Client, timeoutMs: number): DiscoveryService {
   return {
     get: async (key) => {
-      const { kvs } = await client.unary(range, { key: encoder.encode(key) }, { timeoutMs });
+      const { kvs } = await client.unary(range, { key: encodeUtf8(key) }, { timeoutMs });
       return kvs[0] && decoder.decode(kvs[0].value);
     },
     list: async (prefix) => {
-      const key = encoder.encode(prefix);
+      const key = encodeUtf8(prefix);
       const request = { key, range_end: prefixEnd(key) };
       const { kvs, header } = await client.unary(range, request, { timeoutMs });
       return { members: kvs.map(memberOf), revision: header?.revision ?? 0n };
     },
     put: async (key, value) => {
-      await client.unary(put, { key: encoder.encode(key), value: encoder.encode(value) }, { timeoutMs });
+      await client.unary(put, { key: encodeUtf8(key), value: encodeUtf8(value) }, { timeoutMs });
     },
     changes: (prefix, revision) => changes(client, prefix, revision),
   };
@@ -49,7 +49,7 @@ export function discoveryService(client: Client, timeoutMs: number): DiscoverySe
 
 async function* changes(client: Client, prefix: string, revision: bigint): AsyncGenerator<RegisteredMember> {
   const stream = await client.duplex(watch);
-  const key = encoder.encode(prefix);
+  const key = encodeUtf8(prefix);
   stream.send({ create_request: { key, range_end: prefixEnd(key), start_revision: revision } });
   for await (const response of stream) {
     if (response.canceled) throw new Error(response.cancel_reason || "the watch was canceled");

@@ -2,6 +2,7 @@
 
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { parseReason } from "../../errors/reasons.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import type { FrameWriter } from "../../transport/http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
@@ -10,7 +11,6 @@ import { StreamResetError } from "../client-error.ts";
 
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamWindowUpdateBytes = 256 * 1024;
-const emptyPayload = new Uint8Array(0);
 
 /** What a stream needs from its connection. */
 export interface StreamConnection {
@@ -97,7 +97,7 @@ export class ClientStream {
     }
     if (this.#isHalfClosed && !this.#sentEnd) {
       this.#sentEnd = true;
-      connection.writeData(this.id, emptyPayload, true);
+      connection.writeData(this.id, noBytes, true);
     }
   }
 

@@ -3,6 +3,8 @@
  * `codec` do not import each other. Type numbers and fields match raftpb, because members interoperate with
  * etcd. See src/raft/DESIGN.md for the meaning of each message.
  */
+
+import { noBytes } from "../../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Entry, SnapshotMetadata } from "./entry.ts";
 
@@ -79,7 +81,6 @@ export interface Message {
 }
 
 export const noEntries: readonly Entry[] = [];
-export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Creates a message, filling omitted fields with zero values or with the given sender and term. */
 export function createMessage(

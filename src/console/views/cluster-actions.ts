@@ -1,8 +1,8 @@
 /** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
 import { memberAdd, memberPromote, memberRemove } from "../../client/methods/cluster.ts";
 import type { Member } from "../../gen/plain.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
-import { humanBytes } from "../bytes.ts";
 import { type ClusterState, cluster, type MemberState } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
 import { explore } from "../explore.ts";

@@ -2,7 +2,7 @@
 import { parseReason } from "../../errors/reasons.ts";
 import type { AlarmMember as Alarm } from "../../gen/plain.ts";
 import { AlarmType } from "../../gen/services.ts";
-import { humanBytes } from "../bytes.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
 import {
   type ClusterState,
   cluster,

@@ -1,5 +1,7 @@
 /** Displays the differences between two values. */
-import { h, messageOf, replace } from "../dom.ts";
+
+import { messageOf } from "../../lib/caught.ts";
+import { h, replace } from "../dom.ts";
 import { comparableText } from "../format-value.ts";
 
 const signs = { same: " ", added: "+", removed: "−", folded: " " } as const;

@@ -1,9 +1,10 @@
 /** The detail pane for one key: its value, actions and history. It follows the key's changes. */
 import { pause } from "../../client/waiting.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, readEnvelope, toHex } from "../decode-value.ts";
-import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
+import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
 import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";

@@ -1,7 +1,8 @@
 /** The Keys view: the key tree next to the detail pane. */
 import { pause } from "../../client/waiting.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
-import { action, h, messageOf, notify, replace } from "../dom.ts";
+import { action, h, notify, replace } from "../dom.ts";
 import { followKeys, whileVisible } from "../live.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";

@@ -1,9 +1,10 @@
 /** The Leases view, which shows each lease's remaining TTL. */
 import { leaseGrant, leaseLeases, leaseRevoke, leaseTimeToLive } from "../../client/methods/lease.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
 import { binaryOf, displayKey, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { action, h, messageOf, notify, replace, showDialog, tableHead } from "../dom.ts";
+import { action, h, notify, replace, showDialog, tableHead } from "../dom.ts";
 import { humanSeconds } from "../times.ts";
 import type { View, ViewFactory } from "../view.ts";
 

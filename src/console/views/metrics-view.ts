@@ -1,7 +1,9 @@
 /** The Metrics view, which plots the local member's Prometheus metrics. */
-import { humanBytes } from "../bytes.ts";
+
+import { messageOf } from "../../lib/caught.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
 import { cluster } from "../cluster.ts";
-import { h, messageOf, replace } from "../dom.ts";
+import { h, replace } from "../dom.ts";
 import { quantile, rate, readMetrics, type Samples } from "../metrics-text.ts";
 import { type Line, Plot } from "../plot.ts";
 import type { View, ViewFactory } from "../view.ts";

@@ -1,8 +1,8 @@
 /** Lists the recovery points in the backup target of the member that serves the page. */
 
 import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../gen/plain.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
-import { humanBytes } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { h, showCard, showDialog } from "../dom.ts";
 import { explore } from "../explore.ts";

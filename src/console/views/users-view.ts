@@ -4,9 +4,10 @@ import type { Method } from "../../client/methods/method.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import type { Permission } from "../../gen/plain.ts";
 import { Permission_Type } from "../../gen/services.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
 import { binaryOf, bytesOf, displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
-import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
+import { action, h, notify, replace, showDialog } from "../dom.ts";
 import type { ViewFactory } from "../view.ts";
 
 /** In the order of their numbers. */

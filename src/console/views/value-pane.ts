@@ -1,7 +1,10 @@
 /** Displays a value as text, JSON, Kubernetes YAML, a protobuf field tree or hex. */
-import { bytesOf, humanBytes, textOf } from "../bytes.ts";
+
+import { messageOf } from "../../lib/caught.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import { bytesOf, textOf } from "../bytes.ts";
 import { type Format, formatsOf, guessFormat } from "../decode-value.ts";
-import { h, messageOf, replace } from "../dom.ts";
+import { h, replace } from "../dom.ts";
 import { copyText, download } from "../files.ts";
 import { formatValue, hasManagedFields } from "../format-value.ts";
 import { decompress } from "../kubernetes/compression.ts";

@@ -1,7 +1,8 @@
 /** The Watch view, which shows events live. */
 import { CompactedError } from "../../client/client-error.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
-import { h, messageOf, replace, tableHead } from "../dom.ts";
+import { h, replace, tableHead } from "../dom.ts";
 import { whileVisible } from "../live.ts";
 import { timesOf, type Version, watch } from "../store.ts";
 import { clockTime } from "../times.ts";

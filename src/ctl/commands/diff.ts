@@ -1,8 +1,8 @@
 /** `diff`: lists the keys that differ between two revisions by merging two paginated range reads. */
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import type { KeyValue } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import { goInt64 } from "../../lib/go-number.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";

@@ -4,9 +4,9 @@
  */
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import type { RangeRequest, RangeResponse } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 import { bytesOf } from "../words.ts";

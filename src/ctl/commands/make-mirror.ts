@@ -2,11 +2,11 @@
 import { setInterval as every } from "node:timers";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import { put, range, txn } from "../../client/methods/kv.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import { type WatchEvent, Watcher } from "../../client/watcher.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { errors } from "../../errors/table.ts";
 import type { RequestOp } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
 import { limitsFromFlags, tlsFrom, userFrom } from "../connect.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `role add`, `delete`, `get`, `list`, `grant-permission` and `revoke-permission`. */
 import * as methods from "../../client/methods/auth.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 import { bytesOf, textOf } from "../words.ts";

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
 import { compact, deleteRange, range } from "../../client/methods/kv.ts";
 import { defragment } from "../../client/methods/maintenance.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";
 import { Exit, ExitCode, orExit } from "../exit.ts";

@@ -1,6 +1,7 @@
 /** `-w simple`: the line-oriented, human-readable format. */
-import { prefixEnd } from "../../client/prefix-end.ts";
+
 import type { KeyValue, Permission, ResponseOp } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { Output, Printer, Style } from "./results.ts";
 import { hashRows, hex, memberRows, statusRows } from "./rows.ts";
 

@@ -3,12 +3,12 @@
  * persistent cluster may already have authentication enabled with other passwords.
  */
 import { rootName } from "../../auth/caller.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import { encode } from "../../codec/messages.ts";
 import { ConfigError } from "../../config/config.ts";
 import { bytesOf, displayKey } from "../../console/bytes.ts";
 import type { KeyAndValue } from "../../console/key-file.ts";
 import { Permission_Type } from "../../gen/services.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import { authEnable } from "../../requests/auth/enable.ts";
 import { authRoleAdd } from "../../requests/auth/role-add.ts";
 import { authRoleDelete } from "../../requests/auth/role-delete.ts";

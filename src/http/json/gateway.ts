@@ -10,6 +10,7 @@ import { getQueryParam } from "hono/utils/url";
 import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf, type Service, type ServiceMethod } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
@@ -315,7 +316,6 @@ const noMetadata: Metadata = new Map();
 
 const marker = "base64:";
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const encoder = new TextEncoder();
 
 /**
  * Encodes bytes as plain text, for hand-written requests (`?keys=utf8`). Bytes that are not valid UTF-8, or
@@ -333,5 +333,5 @@ function plainTextOf(bytes: Uint8Array): string {
 }
 
 function bytesOfPlainText(text: string): Uint8Array | undefined {
-  return text.startsWith(marker) ? fromBase64(text.slice(marker.length)) : encoder.encode(text);
+  return text.startsWith(marker) ? fromBase64(text.slice(marker.length)) : encodeUtf8(text);
 }

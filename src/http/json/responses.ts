@@ -4,9 +4,9 @@
  * not block the event loop.
  */
 import { type DescField, type DescMessage, fromBinary, ScalarType, toJson } from "@bufbuild/protobuf";
-import { messageDepthLimit, noBytes, Reader } from "../../codec/protowire-read.ts";
+import { messageDepthLimit, Reader } from "../../codec/protowire-read.ts";
 import { assert } from "../../lib/assert.ts";
-import { concatBytes } from "../../lib/bytes.ts";
+import { concatBytes, noBytes } from "../../lib/bytes.ts";
 
 /** Approximate size of an output chunk, and of the input of one call to the library. */
 const chunkBytes = 16 * 1024;

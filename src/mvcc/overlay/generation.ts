@@ -6,6 +6,8 @@
 import type { BinaryKey, Generation, MetaChange, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
+import { binarySearch } from "../../lib/binary-search.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
 import { ChainIndex, stillLive } from "./chain-index.ts";
@@ -85,14 +87,12 @@ export interface VersionContent {
   readonly value: Uint8Array;
 }
 
-const emptyBytes = new Uint8Array(0);
-
 /** The content of a deletion. */
 export const tombstone: VersionContent = {
   createRevision: 0 as Revision,
   version: 0,
   lease: noLease,
-  value: emptyBytes,
+  value: noBytes,
 };
 
 /** A key and its versions within one generation. */
@@ -228,14 +228,7 @@ export class OverlayGeneration {
   /** Returns the index in `versions` of the first version after `revision`. */
   firstAfter(revision: Revision): number {
     const { versions } = this;
-    let low = 0;
-    let high = versions.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (versions[middle]!.modRevision <= revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(versions.length, (at) => versions[at]!.modRevision > revision);
   }
 
   /** Returns this generation in the form that `Backend.write` accepts. */

@@ -8,6 +8,7 @@
  * immediately, even before the transaction commits.
  */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
+import { binarySearch, upperBound } from "../../lib/binary-search.ts";
 
 /**
  * Default segment limit. A segment uses about 60 bytes plus its first key, so the cache takes 1 to 2 MB
@@ -135,14 +136,7 @@ export class LiveCounts {
   }
 
   #blockOf(key: BinaryKey): number {
-    let low = 0;
-    let high = this.#blocks.length - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (this.#blocks[middle]!.firstKeys[0]! <= key) low = middle;
-      else high = middle - 1;
-    }
-    return low;
+    return binarySearch(this.#blocks.length - 1, (at) => this.#blocks[at + 1]!.firstKeys[0]! > key);
   }
 
   #endOf(index: number, at: number): BinaryKey | undefined {
@@ -173,16 +167,7 @@ export class LiveCounts {
 }
 
 /** Returns the index of the last of the sorted `keys` that is <= `key`, or -1 if there is none. */
-function lastUpTo(keys: readonly BinaryKey[], key: BinaryKey): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (keys[middle]! <= key) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
-}
+const lastUpTo = (keys: readonly BinaryKey[], key: BinaryKey): number => upperBound(keys, key) - 1;
 
 function sumOf(numbers: readonly number[]): number {
   let sum = 0;

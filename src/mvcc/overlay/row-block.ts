@@ -4,6 +4,7 @@ import { keyValueSize, writeKeyValueField } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { checkFilled, lengthFieldSize, varintSize } from "../../codec/protowire-write.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
+import { binarySearch } from "../../lib/binary-search.ts";
 
 /** The protobuf tag of the `kvs` field. */
 const kvsTag = 0x12;
@@ -46,14 +47,7 @@ export class RowBlock {
 
   /** Returns the index of the first row whose key is >= `key`. */
   rowAt(key: BinaryKey): number {
-    let low = 0;
-    let high = this.rows;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#keyOf(middle) < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(this.rows, (row) => this.#keyOf(row) >= key);
   }
 
   /** Returns the encoded rows as a view into this block, without copying. */

@@ -7,7 +7,7 @@ import type { KeySpan, Version } from "../../backend/backend.ts";
 import { type KeyValue, type RangeRequest, SortOrder, SortTarget } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { compareBytes } from "../../lib/bytes.ts";
+import { compareBytes, noBytes } from "../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { type Compare, itemsPerStepMax, sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
@@ -63,8 +63,6 @@ export function passesFilters(request: RangeRequest, row: Version): boolean {
   if (request.maxCreateRevision !== 0 && row.createRevision > request.maxCreateRevision) return false;
   return request.minCreateRevision === 0 || row.createRevision >= request.minCreateRevision;
 }
-
-const noBytes = new Uint8Array(0);
 
 /**
  * Converts a row to the KeyValue that the client receives. etcd 3.7 serves keys_only from its index, which

@@ -2,13 +2,11 @@
 import type { Version } from "../../backend/backend.ts";
 import { type Compare, CompareResult, CompareTarget } from "../../codec/kv.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { compareBytes } from "../../lib/bytes.ts";
+import { compareBytes, noBytes } from "../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "../read/read-view.ts";
-
-const noBytes = new Uint8Array(0);
 
 /** The fields that a missing key compares as. A value comparison with a missing key always fails. */
 const missing = {

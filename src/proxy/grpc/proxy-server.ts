@@ -3,6 +3,7 @@ import type { ConnectionOptions } from "node:tls";
 import { Channel } from "../../client/channel.ts";
 import { Client } from "../../client/client.ts";
 import type { Profiles } from "../../http/debug/pprof.ts";
+import { stackOf } from "../../lib/caught.ts";
 import type { FlagValues } from "../../lib/command-line/flags.ts";
 import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
@@ -212,7 +213,7 @@ function observerOf(logger: Logger): TransportObserver {
   const rejectedMessage = "rejected connection on proxy endpoint";
   return {
     onInternalError: (cause) => {
-      const error = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
+      const error = stackOf(cause);
       logger.error("gRPC handler failed", { error });
     },
     onConnectionError: (cause, peer) =>

@@ -2,7 +2,8 @@
  * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
  * paper, 5.1 and 8).
  */
-import { type Message, MessageType, noBytes } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
 import type { Raft } from "../raft.ts";

@@ -3,7 +3,8 @@
 import { ConfChangeType, type ConfChangeV2, leavesJoint } from "../../codec/conf-change.ts";
 import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { type Message, noBytes } from "../../codec/raftpb/message.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
 

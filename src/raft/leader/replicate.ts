@@ -6,7 +6,8 @@
  * thus produce one append per follower.
  */
 
-import { MessageType, noBytes, noEntries } from "../../codec/raftpb/message.ts";
+import { MessageType, noEntries } from "../../codec/raftpb/message.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";

@@ -5,8 +5,9 @@ import { encodeLeaseCheckpointRequest } from "../../codec/lease.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type LeaseId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { ConfChangeType } from "../../membership/cluster.ts";
-import { memberToJson, utf8 } from "../../membership/member.ts";
+import { memberToJson } from "../../membership/member.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 
@@ -22,7 +23,7 @@ const normal = (index: number): Entry => ({
 
 function change(index: number, type: 0 | 1 | 3, nodeId: bigint, isPromote = false): Entry {
   const member = { id: nodeId as MemberId, peerUrls: [], isLearner: type === 3, name: "", clientUrls: [] };
-  const context = type === 1 ? new Uint8Array(0) : utf8(memberToJson(member, isPromote));
+  const context = type === 1 ? new Uint8Array(0) : encodeUtf8(memberToJson(member, isPromote));
   const data = encodeConfChange({ id: 0n, type, nodeId: nodeId as MemberId, context });
   return { type: EntryType.confChange, term, index: index as RaftIndex, data };
 }

@@ -14,8 +14,9 @@ import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.
 import { type ConfState, type Entry, EntryType, type HardState } from "../../codec/raftpb/entry.ts";
 import type { LeaseId, MemberId, RaftIndex } from "../../lib/ids.ts";
 import { noMember } from "../../lib/ids.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { ConfChangeType } from "../../membership/cluster.ts";
-import { memberFromJson, memberToJson, utf8 } from "../../membership/member.ts";
+import { memberFromJson, memberToJson } from "../../membership/member.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { firstTerm } from "../initial-members.ts";
 
@@ -44,10 +45,10 @@ export function forceNewCluster(start: ForcedStart): {
   const changes = [];
   const promotion = { id: localId, peerUrls: [], isLearner: false, name: "", clientUrls: [] };
   if (learners.has(localId)) {
-    const context = utf8(memberToJson(promotion, true));
+    const context = encodeUtf8(memberToJson(promotion, true));
     changes.push({ id: 0n, type: ConfChangeType.addNode, nodeId: localId, context });
   } else if (!voters.has(localId)) {
-    const context = utf8(memberToJson({ ...promotion, peerUrls: ["http://localhost:2380"] }));
+    const context = encodeUtf8(memberToJson({ ...promotion, peerUrls: ["http://localhost:2380"] }));
     changes.push({ id: 0n, type: ConfChangeType.addNode, nodeId: localId, context });
   }
   for (const nodeId of [...voters, ...learners]) {

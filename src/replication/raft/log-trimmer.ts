@@ -8,6 +8,7 @@
 
 import type { Backend } from "../../backend/backend.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
+import { toError } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -211,7 +212,7 @@ export class LogTrimmer {
       logger.debug("saved snapshot", { "snapshot-index": appliedIndex });
     } catch (error) {
       this.#stopped = true;
-      onFatal(error instanceof Error ? error : new Error(String(error)));
+      onFatal(toError(error));
     } finally {
       this.#running = undefined;
     }

@@ -9,9 +9,10 @@ import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { clusterVersion } from "../../lib/versions.ts";
 import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
-import { computeMemberId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
+import { computeMemberId, formatId, type Member, memberToJson } from "../../membership/member.ts";
 import { rowMismatches } from "../../membership/raft-members.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -207,7 +208,7 @@ export class MemberChanges implements Reconfiguration {
       const done = (error: EtcdError | undefined, members: unknown) =>
         error ? reject(error) : resolve(members as Member[]);
       const { id, proposal } = machine.proposals.register(clock.monotonicMs(), done);
-      this.#waiting.push({ change: { id, type, nodeId, context: utf8(context) }, proposal });
+      this.#waiting.push({ change: { id, type, nodeId, context: encodeUtf8(context) }, proposal });
       this.#proposeWaiting();
     });
   }

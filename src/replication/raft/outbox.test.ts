@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
-import { type Message, MessageType, noBytes } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";

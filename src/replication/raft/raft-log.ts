@@ -2,10 +2,11 @@
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
-import { type Message, MessageType, noBytes } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";

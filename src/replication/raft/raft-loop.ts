@@ -6,6 +6,7 @@
 
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -258,7 +259,7 @@ export class RaftLoop {
 
   #fail(error: unknown): void {
     this.#stopped = true;
-    this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
+    this.#options.onFatal(toError(error));
   }
 
   #handleReady(): void {

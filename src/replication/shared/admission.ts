@@ -6,8 +6,9 @@
 import type { ConfChange } from "../../codec/conf-change.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { noMember, type Revision } from "../../lib/ids.ts";
+import { decodeUtf8 } from "../../lib/utf8.ts";
 import { ConfChangeType, everyMember } from "../../membership/cluster.ts";
-import { formatId, fromUtf8, memberFromJson } from "../../membership/member.ts";
+import { formatId, memberFromJson } from "../../membership/member.ts";
 import { revisionJump } from "../../requests/kv/revision-jump.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
@@ -98,7 +99,7 @@ export class Admission {
 }
 
 function takenOver({ nodeId, context }: ConfChange): Error {
-  const { name, peerUrls } = memberFromJson(nodeId, fromUtf8(context));
+  const { name, peerUrls } = memberFromJson(nodeId, decodeUtf8(context));
   return new Error(
     `another process, named "${name}" at ${peerUrls.join(",")}, has replaced member ${formatId(nodeId)}: ` +
       "it runs on a copy of this data directory; give it its own --initial-advertise-peer-urls",

@@ -8,9 +8,10 @@ import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { noMember } from "../../lib/ids.ts";
+import { decodeUtf8 } from "../../lib/utf8.ts";
 import { parseVersion } from "../../lib/versions.ts";
 import { ConfChangeType, everyMember } from "../../membership/cluster.ts";
-import { fromUtf8, memberFromJson } from "../../membership/member.ts";
+import { memberFromJson } from "../../membership/member.ts";
 import { checkPutRequest, checkRange } from "../../mvcc/check/check-request.ts";
 import { checkTxn } from "../../mvcc/check/check-txn.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
@@ -58,7 +59,7 @@ function checkVersion(version: string): void {
 
 function checkMemberChange(data: Uint8Array): void {
   const { type, nodeId, context } = decodeConfChange(data);
-  const text = fromUtf8(context);
+  const text = decodeUtf8(context);
   if (nodeId === everyMember) throw new Error("a restore mark");
   if (type === ConfChangeType.removeNode) return;
   if (type !== ConfChangeType.addNode && type !== ConfChangeType.updateNode)

@@ -7,6 +7,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
+import { decodeUtf8, encodeUtf8 } from "../../lib/utf8.ts";
 import {
   Cluster,
   ConfChangeType,
@@ -14,7 +15,7 @@ import {
   everyMember,
   membershipBuckets,
 } from "../../membership/cluster.ts";
-import { compareIds, fromUtf8, type Member, memberToJson, utf8 } from "../../membership/member.ts";
+import { compareIds, type Member, memberToJson } from "../../membership/member.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
 import type { Reconfiguration } from "../log.ts";
 import { emptyEntry } from "./record.ts";
@@ -35,12 +36,12 @@ const entryOf = (change: ConfChange): Entry => ({
 });
 
 const removal = (nodeId: MemberId, context: string, id = 0n): Entry =>
-  entryOf({ id, type: ConfChangeType.removeNode, nodeId, context: utf8(context) });
+  entryOf({ id, type: ConfChangeType.removeNode, nodeId, context: encodeUtf8(context) });
 
 /** Removes a member that has stopped or is silent. A process that still runs with that ID joins again. */
 export const departure = (id: MemberId): Entry => removal(id, departureContext);
 
-export const isDeparture = ({ context }: ConfChange): boolean => fromUtf8(context) === departureContext;
+export const isDeparture = ({ context }: ConfChange): boolean => decodeUtf8(context) === departureContext;
 
 export const sharesUrl = (member: Pick<Member, "peerUrls">, peerUrls: readonly string[]): boolean =>
   member.peerUrls.some((url) => peerUrls.includes(url));
@@ -60,7 +61,7 @@ export function planJoin(
   const id = previous?.id ?? ((random64() || 1n) as MemberId);
   const changeId = random64() || 1n;
   const type = previous ? ConfChangeType.updateNode : ConfChangeType.addNode;
-  const context = utf8(memberToJson({ id, name, peerUrls, isLearner: false, clientUrls: [] }));
+  const context = encodeUtf8(memberToJson({ id, name, peerUrls, isLearner: false, clientUrls: [] }));
   const join = entryOf({ id: changeId, type, nodeId: id, context });
   const removals = sameUrl.flatMap((member) => (member === previous ? [] : departure(member.id)));
   return { id, peerUrls, changeId, entries: [...removals, join] };
@@ -85,7 +86,7 @@ export function storedMembers(backend: Backend): Cluster {
 export function foldMembers(cluster: Cluster, entry: Entry): void {
   if (entry.type !== EntryType.confChange) return;
   const { type, nodeId, context } = decodeConfChange(entry.data);
-  const change = { type, nodeId, context: fromUtf8(context) };
+  const change = { type, nodeId, context: decodeUtf8(context) };
   try {
     cluster.validate(change);
   } catch (error) {

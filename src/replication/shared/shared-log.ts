@@ -5,6 +5,7 @@ import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/e
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -415,7 +416,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       // The startup bypasses a corrupt record with a snapshot.
       if (error instanceof CorruptLogError)
         this.#listener.failed(new RestartError(error.message, this.#admission.lostPosition));
-      else this.#listener.failed(error instanceof Error ? error : new Error(String(error)));
+      else this.#listener.failed(toError(error));
     } finally {
       this.#isRunning = false;
     }

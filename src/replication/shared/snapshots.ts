@@ -2,8 +2,8 @@
 
 import { BboltCorruptError } from "../../bbolt/format.ts";
 import { receiveDatabase, type TemporaryDatabase } from "../../bbolt/receive-database.ts";
-import { noBytes } from "../../codec/raftpb/message.ts";
 import { AlarmType } from "../../gen/services.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { RaftIndex } from "../../lib/ids.ts";

@@ -2,7 +2,7 @@
 
 import { checkAdmin } from "../../auth/permission.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { utf8 } from "../../membership/member.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { authRoleAdd } from "../../requests/auth/role-add.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
 import { authUserChangePassword } from "../../requests/auth/user-change-password.ts";
@@ -18,7 +18,7 @@ const nameBytesMax = 32_768;
 
 /** @throws EtcdError if the user or role name is too long for an etcd member of the same cluster to store. */
 export function checkName(what: "user" | "role", name: string, bytesMax = nameBytesMax): void {
-  const { length } = utf8(name);
+  const { length } = encodeUtf8(name);
   if (length <= bytesMax) return;
   const message = `etcdserver: ${what} name is too long: ${length} bytes, the maximum is ${bytesMax}`;
   throw new EtcdError(GrpcCode.invalidArgument, message);

@@ -1,8 +1,8 @@
 /** Election.Observe: streams the current leader and every change until the client cancels. */
 import { oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { KeyValue, ResponseHeader } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { serverStreaming } from "../handler.ts";

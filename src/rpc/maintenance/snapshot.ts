@@ -4,12 +4,12 @@
  */
 import { createHash } from "node:crypto";
 import { checkAdmin } from "../../auth/permission.ts";
-import { encodeUtf8 } from "../../codec/protowire-write.ts";
 import { encodeSnapshotResponse } from "../../codec/snapshot.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { DatabaseSnapshot } from "../../state/snapshot/database-snapshot.ts";
 import { runRead } from "../../transport/admission/backpressure.ts";
 import { ReadReservation } from "../../transport/admission/send-budget.ts";

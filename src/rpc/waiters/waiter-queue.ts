@@ -5,12 +5,12 @@
 import { type Caller, rootName } from "../../auth/caller.ts";
 import { checkRange, checkWrite } from "../../auth/permission.ts";
 import { before } from "../../client/concurrency/waiter-keys.ts";
-import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { PlainInit, PlainName } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { PlainMessages, ResponseHeader } from "../../gen/plain.ts";
+import { prefixEnd } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";

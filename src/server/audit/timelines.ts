@@ -5,6 +5,7 @@
  */
 
 import type { Backend } from "../../backend/backend.ts";
+import { binarySearch } from "../../lib/binary-search.ts";
 import type { Revision } from "../../lib/ids.ts";
 
 /** The `timeline_start` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
@@ -19,13 +20,7 @@ export function lastWrittenRevision(backend: Pick<Backend, "history" | "position
     backend.history({ revision: revision as Revision, sub: 2 ** 31 - 1 }, 1, 1)[0];
   const { revision } = backend.position;
   if (firstAfter(revision - 1)?.key !== "") return revision;
-  let [low, high] = [1, revision - 1];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (firstAfter(middle)?.modRevision === revision) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return 1 + binarySearch(revision - 2, (at) => firstAfter(1 + at)?.modRevision === revision);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Loads the JWT signing and verification keys as etcd does: PEM files, or raw bytes for HMAC methods. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
+import { noBytes } from "../../lib/bytes.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 
@@ -85,7 +86,6 @@ export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Pr
   }
 }
 
-const noBytes = new Uint8Array();
 /** The minimum that RFC 7518, section 3.3, and current libraries require. */
 const rsaBitsMin = 2048;
 

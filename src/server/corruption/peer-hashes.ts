@@ -1,5 +1,6 @@
 /** The dependencies of the cross-member corruption checks, and the fetching of peers' hashes. */
 
+import { toError } from "../../lib/caught.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Cluster } from "../../membership/cluster.ts";
@@ -41,7 +42,7 @@ async function fetchPeerHash(
     try {
       return { member, hash: await options.peers.hashKv(member, url, revision), error: undefined };
     } catch (cause) {
-      error = cause instanceof Error ? cause : new Error(String(cause));
+      error = toError(cause);
       options.logger.warn("failed hash kv request", {
         "local-member-id": formatId(options.cluster.localId),
         "requested-revision": revision,

@@ -2,6 +2,8 @@
  * Collects the status and the audit records of all members for an operator who queries one of them. Peers are
  * queried at their peer URLs.
  */
+
+import { messageOf } from "../../lib/caught.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
@@ -63,7 +65,7 @@ export class MemberStates {
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     const reportOf = (member: Member) =>
       peers.report(member).catch((error: unknown): MemberReport => {
-        return { problem: `does not respond: ${error instanceof Error ? error.message : error}` };
+        return { problem: `does not respond: ${messageOf(error)}` };
       });
     return new Map(
       await Promise.all(others.map(async (member) => [member.id, await reportOf(member)] as const)),

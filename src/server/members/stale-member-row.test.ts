@@ -9,7 +9,7 @@ import { EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
-import { fromUtf8 } from "../../membership/member.ts";
+import { decodeUtf8 } from "../../lib/utf8.ts";
 import type { Wal, WalBatch } from "../../wal/wal.ts";
 
 const localId = 10n as MemberId;
@@ -72,7 +72,7 @@ describe("a promoted member that is stored as a learner", () => {
       ["a"],
     );
     const rows = finish(server.store.readMeta("members"));
-    assert.doesNotMatch(fromUtf8(rows.get("a")!), /isLearner/);
+    assert.doesNotMatch(decodeUtf8(rows.get("a")!), /isLearner/);
     assert.deepEqual(changes(), []);
     assert.deepEqual(test.fatal, []);
   });
@@ -83,7 +83,7 @@ describe("a promoted member that is stored as a learner", () => {
     const [change, ...others] = changes();
     assert.deepEqual(others, []);
     assert.equal(change!.nodeId, localId);
-    assert.match(fromUtf8(change!.context), /"isPromote":true/);
+    assert.match(decodeUtf8(change!.context), /"isPromote":true/);
     assert.deepEqual(test.server.cluster.members().length, 1);
     assert.deepEqual(test.fatal, []);
   });

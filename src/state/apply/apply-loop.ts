@@ -5,6 +5,7 @@
  */
 
 import type { Entry } from "../../codec/raftpb/entry.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
@@ -110,7 +111,7 @@ export class ApplyLoop {
       this.#applyWithinBudget();
     } catch (error) {
       this.#failed = true;
-      this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
+      this.#options.onFatal(toError(error));
       return;
     } finally {
       this.#running = false;

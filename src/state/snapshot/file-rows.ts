@@ -9,12 +9,12 @@ import { decodeLeaseRow, leaseIdOfRowKey } from "../../codec/lease-row.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
 import { decodeRevisionKey, type RevisionKey } from "./revision-key.ts";
 
 /** The store keeps sub-revisions in 32 bits. */
 const subMax = 0xffff_ffff;
-const noBytes = new Uint8Array(0);
 
 /**
  * Returns the row that etcdutl writes to bump the revision: the empty key, which no client can write, without

@@ -6,8 +6,9 @@
 import type { MetaChange } from "../../backend/backend.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId } from "../../lib/ids.ts";
+import { decodeUtf8 } from "../../lib/utf8.ts";
 import { type Cluster, ConfChangeType, membershipBuckets } from "../../membership/cluster.ts";
-import { fromUtf8, memberFromRow, memberToJson } from "../../membership/member.ts";
+import { memberFromRow, memberToJson } from "../../membership/member.ts";
 import { membersFromV2Store, membersToV2Store } from "../../membership/v2-store.ts";
 import type { PackedRows } from "./packed-rows.ts";
 
@@ -20,7 +21,7 @@ export function encodeRaftData(copies: ReadonlyMap<string, PackedRows>): Uint8Ar
   const json = membersToV2Store({
     members: rowsOf(members).map(([key, value]) => memberFromRow(key, value)),
     removed: rowsOf(removed).map(([key]) => BigInt(`0x${key}`) as MemberId),
-    version: version && fromUtf8(version),
+    version: version && decodeUtf8(version),
   });
   return new TextEncoder().encode(json);
 }

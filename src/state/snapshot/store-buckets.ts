@@ -15,12 +15,14 @@ import type { Batches, BucketSource, Row, RowSize } from "../../bbolt/database-s
 import { encodeKeyValue, keyValueSizeFromLengths } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { storageVersionIn } from "../../lib/versions.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { metaBucket, storedConfState } from "../../membership/conf-state-row.ts";
-import { memberFromRow, memberToJson, utf8 } from "../../membership/member.ts";
+import { memberFromRow, memberToJson } from "../../membership/member.ts";
 import { memberInRaft } from "../../membership/raft-members.ts";
 import { allBuckets, keyBucket, plainBuckets, positionKeys } from "./etcd-buckets.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
@@ -83,7 +85,7 @@ function membersInRaft(backend: SnapshotBackend, copied: PackedRows): PackedRows
     for (const { key, value } of batch) {
       const row = memberFromRow(toBinaryKey(key), value);
       const member = memberInRaft(row, confState);
-      if (member) rows.add(key, member === row ? value : utf8(memberToJson(member)));
+      if (member) rows.add(key, member === row ? value : encodeUtf8(memberToJson(member)));
     }
   }
   return rows;
@@ -194,8 +196,6 @@ function* historyPages<Found extends VersionSize | Version, T>(
     after = { revision: last.modRevision, sub: last.sub };
   }
 }
-
-const noBytes = new Uint8Array(0);
 
 /**
  * Returns the KeyValue that etcd stores for a version. A tombstone has only the key, and the empty key, which

@@ -7,6 +7,7 @@
 import type { Backend, CompactionPace, Retry } from "../../backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
 import { errors } from "../../errors/table.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -195,7 +196,7 @@ export class CompactionRunner {
       }
       if (isOffline || !(error instanceof BackendCorruptError)) {
         this.#abort.aborted = true;
-        onFatal(error instanceof Error ? error : new Error(String(error)));
+        onFatal(toError(error));
         return;
       }
       logger.warn("failed to compact", { "compact-revision": revision, error: error.message });

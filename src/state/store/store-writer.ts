@@ -6,6 +6,7 @@
 import type { Backend, Generation, Retry } from "../../backend/backend.ts";
 import { isStoreFull } from "../../backend/errors.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
@@ -230,9 +231,7 @@ export class StoreWriter {
     this.#pace.start(store.overlayBytes, this.#writeStartMs);
     const write = () => this.#writeWithRetry(generation);
     const written = () => this.#written(generation.appliedIndex);
-    write().then(written, (error: unknown) =>
-      this.#failed(error instanceof Error ? error : new Error(String(error)), () => write().then(written)),
-    );
+    write().then(written, (error: unknown) => this.#failed(toError(error), () => write().then(written)));
   }
 
   async #writeWithRetry(generation: Generation): Promise<void> {

@@ -1,8 +1,8 @@
+import { noBytes } from "../../lib/bytes.ts";
 import type { HttpHeaders, RequestBody } from "../http.ts";
 
 /** Chunks of at least this size are kept by reference instead of being copied. */
 const uncopiedBytesMin = 32 * 1024;
-const noBytes = new Uint8Array(0);
 
 /** The connection or stream that fills a `BodyQueue`. */
 export interface BodySource {

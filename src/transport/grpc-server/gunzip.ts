@@ -1,5 +1,6 @@
 import { gunzipSync } from "node:zlib";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { messageOf } from "../../lib/caught.ts";
 
 /**
  * Decompresses a message whose prefix has a nonzero flag. etcd links in grpc-go's gzip compressor, so clients
@@ -24,7 +25,7 @@ export function gunzipMessage(
       const text = `grpc: received message after decompression larger than max ${maxBytes}`;
       throw new EtcdError(GrpcCode.resourceExhausted, text);
     }
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = messageOf(cause);
     throw internal(`grpc: failed to decompress the message: ${reason}`);
   }
 }

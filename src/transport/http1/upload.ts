@@ -1,6 +1,7 @@
 /** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
+import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { HttpHeaders } from "../http.ts";
 import type { ClientConnection } from "./client-connection.ts";
@@ -66,7 +67,7 @@ export async function upload(
     return await response;
   } catch (error) {
     // Abort the connection, so that a failed source does not look like a complete body.
-    connection.destroy(error instanceof Error ? error : new Error(String(error)));
+    connection.destroy(toError(error));
     await settled;
     throw error;
   } finally {

@@ -1,3 +1,5 @@
+import { noBytes } from "../../lib/bytes.ts";
+
 /**
  * Encodes a header block at send time, because the table entries it can reference depend on the blocks sent
  * before it.
@@ -6,8 +8,6 @@ export type BlockEncoder = () => Uint8Array;
 
 /** Sent chunks are removed from the front of the list in batches of at least this size. */
 const compactAfter = 64;
-
-const emptyBytes = new Uint8Array(0);
 
 /** Output that a stream has queued but cannot send yet. Most streams never need one. */
 export class SendBuffer {
@@ -62,7 +62,7 @@ export class SendBuffer {
       if (this.#offset < chunk.length) break;
       this.#offset = 0;
       // Release the sent chunk now instead of at the next compaction.
-      this.#chunks[this.#first++] = emptyBytes;
+      this.#chunks[this.#first++] = noBytes;
     }
     if (this.pendingBytes === 0 || this.#first >= Math.max(compactAfter, this.#chunks.length >> 1)) {
       this.#chunks.splice(0, this.#first);

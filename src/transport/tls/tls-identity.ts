@@ -5,6 +5,7 @@
  */
 import { stat } from "node:fs/promises";
 import type { ConnectionOptions, TLSSocket, TlsOptions } from "node:tls";
+import { messageOf } from "../../lib/caught.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import type { TlsGate } from "../listen/tls-gate.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "./certificate-names.ts";
@@ -212,8 +213,6 @@ const logFieldsOf = (socket: TLSSocket | undefined, remoteAddress: string): LogF
   "server-name": serverNameOf(socket),
   ...namesIn(socket),
 });
-
-const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause));
 
 function serverNameOf(socket: TLSSocket | undefined): string {
   const name = (socket as { servername?: unknown } | undefined)?.servername;

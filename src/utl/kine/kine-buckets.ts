@@ -11,6 +11,7 @@ import type { KeyValue } from "../../codec/kv.ts";
 import { encodeLeaseRow, leaseRowKey } from "../../codec/lease-row.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { type LeaseId, noLease } from "../../lib/ids.ts";
 import { metaBucket } from "../../membership/conf-state-row.ts";
 import { allBuckets, keyBucket, positionKeys } from "../../state/snapshot/etcd-buckets.ts";
@@ -35,7 +36,6 @@ interface Change {
   readonly valueBytes: number;
 }
 
-const noBytes = new Uint8Array(0);
 const noFields = {
   key: noBytes,
   createRevision: 0,

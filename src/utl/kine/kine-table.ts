@@ -1,6 +1,7 @@
 /** Reads kine's table in revision order, in batches of limited size. DESIGN.md describes the table. */
 import { maxLeaseTtlSeconds } from "../../lease/lessor.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
+import { noBytes } from "../../lib/bytes.ts";
 
 /** A read-only transaction on kine's database. All queries see the same rows. */
 export interface KineDatabase {
@@ -52,7 +53,6 @@ const healthName = "/registry/health";
 const batchRows = 1000;
 /** A batch exceeds this only by its last value. */
 const batchBytes = 4 * 1024 * 1024;
-const noBytes = new Uint8Array(0);
 
 /** Returns the highest row ID, or 0 if the table is empty. */
 export async function latestId(database: KineDatabase): Promise<number> {

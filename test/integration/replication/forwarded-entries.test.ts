@@ -7,8 +7,8 @@ import { encodeRaftRequest } from "../../../src/codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { createMessage, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
+import { encodeUtf8 } from "../../../src/lib/utf8.ts";
 import { ConfChangeType } from "../../../src/membership/cluster.ts";
-import { utf8 } from "../../../src/membership/member.ts";
 import { linearize } from "../../../src/replication/log.ts";
 import { emptyEntry } from "../../../src/replication/shared/record.ts";
 import type { SharedLog } from "../../../src/replication/shared/shared-log.ts";
@@ -33,23 +33,23 @@ const request = ({ kind, bytes }: Pick<ProposedRequest, "kind" | "bytes">): Entr
 const change = (type: ConfChange["type"], context: Uint8Array): Entry =>
   entryOf(encodeConfChange({ id: 1n, type, nodeId: 7n as MemberId, context }), EntryType.confChange);
 
-const valid = request({ kind: put, bytes: utf8("\n\x01k\x12\x01v") });
+const valid = request({ kind: put, bytes: encodeUtf8("\n\x01k\x12\x01v") });
 
 const invalid: Readonly<Record<string, Entry>> = {
   "an empty entry": emptyEntry(),
   "a truncated entry": entryOf(valid.data.subarray(0, -1)),
-  "a truncated put": request({ kind: put, bytes: utf8("\n\x05k") }),
-  "a put without a key": request({ kind: put, bytes: utf8("\x12\x01v") }),
-  "a range with an unknown sort target": request({ kind: range, bytes: utf8("\n\x01k\x30\x09") }),
-  "a transaction with an empty operation": request({ kind: txn, bytes: utf8("\x12\x00") }),
+  "a truncated put": request({ kind: put, bytes: encodeUtf8("\n\x05k") }),
+  "a put without a key": request({ kind: put, bytes: encodeUtf8("\x12\x01v") }),
+  "a range with an unknown sort target": request({ kind: range, bytes: encodeUtf8("\n\x01k\x30\x09") }),
+  "a transaction with an empty operation": request({ kind: txn, bytes: encodeUtf8("\x12\x00") }),
   "a malformed cluster version": request(proposalOf(clusterVersionSet, { ver: "three" })),
   "a future cluster version": request(proposalOf(clusterVersionSet, { ver: "99.0.0" })),
   "an inexact revision": request(proposalOf(revisionJump, { revision: 2n ** 60n })),
   "a joint configuration change": entryOf(Uint8Array.of(), EntryType.confChangeV2),
-  "a learner": change(ConfChangeType.addLearnerNode, utf8('{"peerURLs":["http://d:2380"]}')),
-  "a member that is not JSON": change(ConfChangeType.addNode, utf8("{")),
-  "a member without peer URLs": change(ConfChangeType.addNode, utf8("{}")),
-  "a member with an invalid peer URL": change(ConfChangeType.addNode, utf8('{"peerURLs":["d"]}')),
+  "a learner": change(ConfChangeType.addLearnerNode, encodeUtf8('{"peerURLs":["http://d:2380"]}')),
+  "a member that is not JSON": change(ConfChangeType.addNode, encodeUtf8("{")),
+  "a member without peer URLs": change(ConfChangeType.addNode, encodeUtf8("{}")),
+  "a member with an invalid peer URL": change(ConfChangeType.addNode, encodeUtf8('{"peerURLs":["d"]}')),
   "a removal that is not UTF-8": change(ConfChangeType.removeNode, Uint8Array.of(0xff)),
 };
 

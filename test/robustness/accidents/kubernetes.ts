@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { roleAdd, roleGrantPermission, userAdd, userGrantRole } from "../../../src/client/methods/auth.ts";
-import { prefixEnd } from "../../../src/client/prefix-end.ts";
+import { prefixEnd } from "../../../src/lib/bytes.ts";
 import { startControllers, startScheduler } from "../../compat/kubernetes/controllers.ts";
 import type { Daemon } from "../../compat/kubernetes/daemon.ts";
 import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../compat/kubernetes/world.ts";

@@ -1,7 +1,7 @@
 /** Clients that write continuously and record which writes were acknowledged. */
 import type { Client } from "../../../src/client/client.ts";
 import { deleteRange, put, range } from "../../../src/client/methods/kv.ts";
-import { prefixEnd } from "../../../src/client/prefix-end.ts";
+import { prefixEnd } from "../../../src/lib/bytes.ts";
 
 /** Connects to the members' current addresses. */
 export type Connect = () => Promise<Client>;

@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { encodeUtf8 } from "../../../src/lib/utf8.ts";
 import { membershipBuckets } from "../../../src/membership/cluster.ts";
-import { formatId, memberToJson, utf8 } from "../../../src/membership/member.ts";
+import { formatId, memberToJson } from "../../../src/membership/member.ts";
 import type { RaftServer } from "../../../src/server/raft-server.ts";
 import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -17,9 +18,9 @@ function misrecord({ cluster }: RaftServer, knowsRaft: boolean): void {
   const members = cluster.members();
   const rows = members.map((member) => {
     const json = memberToJson({ ...member, isLearner: member.peerUrls.includes(urlOf("m3")) });
-    return [formatId(member.id), utf8(json)] as const;
+    return [formatId(member.id), encodeUtf8(json)] as const;
   });
-  const version = new Map([[membershipBuckets.clusterVersionKey, utf8("3.7.0")]]);
+  const version = new Map([[membershipBuckets.clusterVersionKey, encodeUtf8("3.7.0")]]);
   const confState = { ...emptyConfState, voters: members.map(({ id }) => id) };
   cluster.load(new Map(rows), new Map(), version, knowsRaft ? confState : undefined);
 }

@@ -4,9 +4,9 @@ import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
-import { prefixEnd } from "../../../client/prefix-end.ts";
 import { Watcher } from "../../../client/watcher.ts";
 import { encode } from "../../../codec/messages.ts";
+import { prefixEnd } from "../../../lib/bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 

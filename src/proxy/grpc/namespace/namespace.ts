@@ -2,11 +2,12 @@
  * `--namespace`: adds a prefix to the keys in requests and strips it from the keys in responses. Messages are
  * edited in their encoded form, so all other fields are preserved, including those unknown to this version.
  */
-import { prefixEnd } from "../../../client/prefix-end.ts";
+
 import { Reader } from "../../../codec/protowire-read.ts";
 import { varintSize, writeVarint } from "../../../codec/protowire-write.ts";
 import { errors } from "../../../errors/table.ts";
 import { assert } from "../../../lib/assert.ts";
+import { prefixEnd } from "../../../lib/bytes.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import type { KeyEdit, Shape } from "./shapes.ts";
 

@@ -1,8 +1,9 @@
 /** Partially decodes upstream WatchResponses. Events stay encoded. */
 import { type HeaderFields, headerPrefix } from "../../../codec/header.ts";
-import { noBytes, Reader } from "../../../codec/protowire-read.ts";
+import { Reader } from "../../../codec/protowire-read.ts";
 import { lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
 import { EncodedEvents } from "../../../codec/watch-events.ts";
+import { noBytes } from "../../../lib/bytes.ts";
 
 export interface UpstreamResponse {
   readonly header: HeaderFields;
