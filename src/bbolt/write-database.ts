@@ -4,6 +4,7 @@
  * The forward references to these two come from the plan.
  */
 import { assert, fail } from "../lib/assert.ts";
+import { fromBinaryKey } from "../lib/binary-key.ts";
 import { compareBytes, noBytes } from "../lib/bytes.ts";
 import { isPause, type Pause } from "../lib/steps.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
@@ -40,7 +41,7 @@ export function* writeDatabase(
   const roots: Row[] = [];
   for (const bucket of buckets) {
     const root = bucket.isLast ? plan.lastRootPage! : yield* writeBucket(file, bucket);
-    roots.push({ key: asciiBytes(bucket.name), value: bucketHeader(root) });
+    roots.push({ key: fromBinaryKey(bucket.name), value: bucketHeader(root) });
   }
   const names = new TreeWriter(file, bucketRowFlag);
   for (const root of roots) names.add(root);
@@ -91,10 +92,6 @@ function bucketHeader(rootPage: number): Uint8Array {
   const bytes = new Uint8Array(bucketHeaderBytes);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(rootPage), true);
   return bytes;
-}
-
-function asciiBytes(text: string): Uint8Array {
-  return Uint8Array.from(text, (unit) => unit.charCodeAt(0));
 }
 
 /** Writes nodes to consecutive pages. */

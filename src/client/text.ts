@@ -10,13 +10,6 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export const toBytes = (value: Bytes): Uint8Array => (typeof value === "string" ? encodeUtf8(value) : value);
 export const toText = (value: Uint8Array): string => decoder.decode(value);
 
-export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
-  const joined = new Uint8Array(first.length + second.length);
-  joined.set(first);
-  joined.set(second, first.length);
-  return joined;
-}
-
 /** Formats a lease ID as etcdctl does, with Go's `%016x`. */
 export const leaseText = (id: bigint): string =>
   id < 0n ? `-${(-id).toString(16).padStart(15, "0")}` : id.toString(16).padStart(16, "0");

@@ -57,15 +57,6 @@ export function entersJoint(change: ConfChangeV2): { joint: boolean; autoLeave: 
   return { joint, autoLeave: joint && change.transition !== ConfChangeTransition.jointExplicit };
 }
 
-const letters: Record<ConfChangeType, string> = { 0: "v", 1: "r", 2: "u", 3: "l" };
-
-/** Formats a change as `v1 l2 r3 u4`, for logs and transcripts. */
-export function describeConfChange(change: ConfChange | ConfChangeV2): string {
-  const { changes } = asV2(change);
-  if (changes.length === 0) return "leave joint";
-  return changes.map(({ type, nodeId }) => `${letters[type]}${nodeId.toString(16)}`).join(" ");
-}
-
 /** Whether the change is a no-op, for example because it was cancelled at apply time. */
 export function isCancelled(change: ConfChangeSingle): boolean {
   return change.nodeId === noMember;

@@ -18,13 +18,6 @@ export interface KeyValue {
   readonly lease: LeaseId;
 }
 
-export interface ResponseHeader {
-  readonly clusterId: bigint;
-  readonly memberId: bigint;
-  readonly revision: number;
-  readonly raftTerm: number;
-}
-
 export const SortOrder = { none: 0, ascend: 1, descend: 2 } as const;
 export type SortOrder = (typeof SortOrder)[keyof typeof SortOrder];
 export const SortTarget = { key: 0, version: 1, create: 2, mod: 3, value: 4 } as const;

@@ -1,6 +1,5 @@
 /** Helpers for defining the command tree. */
 import type { Command } from "../lib/command-line/command.ts";
-import type { Flag } from "../lib/command-line/flags.ts";
 import { CtlCall } from "./call.ts";
 import type { ConnectionHints } from "./connection-hints.ts";
 import type { CtlIo } from "./io.ts";
@@ -14,23 +13,3 @@ export type Runner = (load: () => Promise<Handler>) => NonNullable<Command["run"
 export function runnerFor(io: CtlIo, connectionHints: ConnectionHints): Runner {
   return (load) => async (call) => (await (await load())(new CtlCall(call, io, connectionHints))) ?? 0;
 }
-
-export const bool = (name: string, usage: string, value = false): Flag => ({
-  name,
-  kind: "bool",
-  default: value,
-  usage,
-});
-export const int = (name: string, usage: string, value = 0n): Flag => ({
-  name,
-  kind: "int",
-  default: value,
-  usage,
-});
-export const text = (name: string, usage: string, value = "", choices?: readonly string[]): Flag => ({
-  name,
-  kind: "string",
-  default: value,
-  usage,
-  ...(choices === undefined ? {} : { choices }),
-});

@@ -1,19 +1,8 @@
 /** The global flags, which every etcdctl command accepts. */
+
+import { bool, duration, text } from "../lib/command-line/define-flag.ts";
 import type { Flag } from "../lib/command-line/flags.ts";
 
-const text = (name: string, usage: string): Flag => ({ name, kind: "string", default: "", usage });
-const duration = (name: string, ms: number, usage: string): Flag => ({
-  name,
-  kind: "duration",
-  default: ms,
-  usage,
-});
-const flag = (name: string, value: boolean, usage: string): Flag => ({
-  name,
-  kind: "bool",
-  default: value,
-  usage,
-});
 const bytes = (name: string, usage: string): Flag => ({
   name,
   kind: "int",
@@ -34,25 +23,24 @@ const flags: readonly Flag[] = [
   },
   text("cacert", "verify certificates of TLS-enabled secure servers using this CA bundle"),
   text("cert", "identify secure client using this TLS certificate file"),
-  duration("command-timeout", 5000, "timeout for short running command (excluding dial timeout)"),
-  flag("debug", false, "enable client-side debug logging"),
-  duration("dial-timeout", 2000, "dial timeout for client connections"),
+  duration("command-timeout", "timeout for short running command (excluding dial timeout)", 5000),
+  bool("debug", "enable client-side debug logging"),
+  duration("dial-timeout", "dial timeout for client connections", 2000),
   {
     ...text("discovery-srv", "domain name to query for SRV records describing cluster endpoints"),
     short: "d",
   },
   text("discovery-srv-name", "service name to query when using DNS discovery"),
   { name: "endpoints", kind: "strings", default: ["127.0.0.1:2379"], usage: "gRPC endpoints" },
-  flag("hex", false, "print byte strings as hex encoded strings"),
-  flag("insecure-discovery", true, "accept insecure SRV records describing cluster endpoints"),
-  flag(
+  bool("hex", "print byte strings as hex encoded strings"),
+  bool("insecure-discovery", "accept insecure SRV records describing cluster endpoints", true),
+  bool(
     "insecure-skip-tls-verify",
-    false,
     "skip server certificate verification (CAUTION: this option should be enabled only for testing purposes)",
   ),
-  flag("insecure-transport", true, "disable transport security for client connections"),
-  duration("keepalive-time", 2000, "keepalive time for client connections"),
-  duration("keepalive-timeout", 6000, "keepalive timeout for client connections"),
+  bool("insecure-transport", "disable transport security for client connections", true),
+  duration("keepalive-time", "keepalive time for client connections", 2000),
+  duration("keepalive-timeout", "keepalive timeout for client connections", 6000),
   text("key", "identify secure client using this TLS key file"),
   bytes(
     "max-recv-bytes",

@@ -12,6 +12,7 @@ import { randomBytes } from "node:crypto";
 import { readFile, realpath, rm } from "node:fs/promises";
 import { join, sep } from "node:path";
 import { crc32 } from "node:zlib";
+import { writeTextFile } from "../lib/disk.ts";
 import { LostDataError, missingWalError } from "../lib/lost-data-error.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
@@ -105,11 +106,6 @@ function readText(path: string): Promise<string> {
 /** An interrupted write fails the checksum, so no temporary file is needed. */
 async function writeId(dir: string, path: string, text: string): Promise<void> {
   if ((await readText(path)) === text) return;
-  const file = await nodeDisk.open(path, "create");
-  try {
-    await file.writeDurably(Buffer.from(text), 0);
-  } finally {
-    await file.close();
-  }
+  await writeTextFile(nodeDisk, path, text);
   await nodeDisk.syncDir(dir);
 }

@@ -12,6 +12,7 @@ import { readFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { rootName } from "../auth/caller.ts";
 import { type Config, ConfigError } from "../config/config.ts";
+import { writeTextFile } from "../lib/disk.ts";
 import type { Logger } from "../lib/logger.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { systemClock } from "../runtime/system-clock.ts";
@@ -106,12 +107,7 @@ export async function readRootPassword({ rootPasswordFile: file }: Config): Prom
 
 /** Writes the file durably. `nodeDisk` creates files with owner-only permissions. */
 async function write(path: string, text: string): Promise<void> {
-  const file = await nodeDisk.open(path, "create");
-  try {
-    await file.writeDurably(new TextEncoder().encode(text), 0);
-  } finally {
-    await file.close();
-  }
+  await writeTextFile(nodeDisk, path, text);
   await nodeDisk.syncDir(dirname(path));
 }
 

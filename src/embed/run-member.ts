@@ -9,7 +9,7 @@ import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
 import { exists } from "../runtime/exists.ts";
 import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
-import { notifySystemd } from "../runtime/notify-systemd.ts";
+import { reportToSystemd } from "../runtime/notify-systemd.ts";
 import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { probePorts } from "./listen.ts";
@@ -137,10 +137,4 @@ async function supervise(
     await member.stop();
   }
   if (unusable !== undefined) throw unusable;
-}
-
-function reportToSystemd(logger: Logger, state: string): void {
-  notifySystemd(state).catch((error: Error) =>
-    logger.warn("failed to notify systemd", { state, error: error.message }),
-  );
 }

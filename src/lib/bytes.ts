@@ -46,3 +46,19 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   end[end.length - 1]!++;
   return end;
 }
+
+export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
+  a.length === b.length && compareBytes(a, b) === 0;
+
+/** Writes a non-negative safe integer as 8 bytes, big-endian. Returns the offset after them. */
+export function writeUint64(bytes: Uint8Array, at: number, value: number): number {
+  let high = Math.floor(value / 2 ** 32);
+  let low = value >>> 0;
+  for (let i = 3; i >= 0; i--) {
+    bytes[at + i] = high;
+    bytes[at + 4 + i] = low;
+    high >>>= 8;
+    low >>>= 8;
+  }
+  return at + 8;
+}

@@ -49,15 +49,20 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-/** Atomically replaces the file `name` in `dir` with `text`. The result is durable when this resolves. */
-export async function replaceFile(disk: Disk, dir: string, name: string, text: string): Promise<void> {
-  const path = `${dir}/${name}`;
-  const file = await disk.open(`${path}.tmp`, "create");
+/** Creates or truncates a file, and writes `text` durably. The caller must sync the directory. */
+export async function writeTextFile(disk: Disk, path: string, text: string): Promise<void> {
+  const file = await disk.open(path, "create");
   try {
     await file.writeDurably(new TextEncoder().encode(text), 0);
   } finally {
     await file.close();
   }
+}
+
+/** Atomically replaces the file `name` in `dir` with `text`. The result is durable when this resolves. */
+export async function replaceFile(disk: Disk, dir: string, name: string, text: string): Promise<void> {
+  const path = `${dir}/${name}`;
+  await writeTextFile(disk, `${path}.tmp`, text);
   await disk.rename(`${path}.tmp`, path);
   await disk.syncDir(dir);
 }

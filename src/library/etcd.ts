@@ -10,10 +10,10 @@ import type { EtcdClient } from "../client/api/etcd-client.ts";
 import type { User } from "../client/rpc-client.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
+import { callbackLogger } from "../embed/callback-logger.ts";
 import { type RunningMember, startMember } from "../embed/member.ts";
-import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
+import type { LogLevel } from "../lib/logger.ts";
 import { checkNodeVersion } from "../runtime/node-version.ts";
-import { preciseWallMs } from "../runtime/wall-clock.ts";
 import { inProcessClient } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
@@ -62,7 +62,7 @@ export class Etcd implements AsyncDisposable {
     checkNodeVersion();
     const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
     const config = configOf(settings);
-    const logger = loggerOf(onLog, logLevel);
+    const logger = callbackLogger(onLog, logLevel);
     const peers = options.listenPeerUrls !== undefined;
     const server = await startMember({ config, logger, peers });
     void server.failed.then(onFatal);
@@ -121,15 +121,5 @@ function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel
     ...settings,
     listenClientUrls: urls,
     advertiseClientUrls: settings.advertiseClientUrls ?? urls,
-  });
-}
-
-function loggerOf(onLog: ((line: string) => void) | undefined, level: LogLevel): Logger {
-  if (!onLog) return silentLogger;
-  return createLogger({
-    sink: { write: (line) => onLog(line) },
-    wallMs: preciseWallMs,
-    level,
-    caller: "server",
   });
 }

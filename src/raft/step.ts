@@ -4,7 +4,7 @@
  */
 
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
-import { noBytes } from "../lib/bytes.ts";
+import { sameBytes } from "../lib/bytes.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { stepCandidate } from "./candidate.ts";
 import {
@@ -86,10 +86,4 @@ function handleLowerTerm(raft: Raft, message: Message): void {
     // term could block each other.
     rejectVote(raft, message);
   }
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  if (a === noBytes || a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

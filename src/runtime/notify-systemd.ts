@@ -4,6 +4,7 @@
  * FFI and runs `systemd-notify` instead, which requires `NotifyAccess=all` in the unit.
  */
 import { spawn } from "node:child_process";
+import type { Logger } from "../lib/logger.ts";
 import { openLibc } from "./libc.ts";
 
 const afUnix = 1;
@@ -14,6 +15,13 @@ const sockCloexec = 0o2000000;
 const msgNosignal = 0x4000;
 /** sizeof(sockaddr_un.sun_path) on Linux. */
 const pathBytesMax = 108;
+
+/** Sends `state` in the background, and logs a failure. */
+export function reportToSystemd(logger: Logger, state: string): void {
+  notifySystemd(state).catch((error: Error) =>
+    logger.warn("failed to notify systemd", { state, error: error.message }),
+  );
+}
 
 /**
  * Sends `state`, such as `READY=1`. Resolves to false if the process is not running under systemd's notify

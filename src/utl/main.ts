@@ -1,6 +1,7 @@
 /** Command definitions of etcdutl, the offline tools. Each implementation is loaded on demand. */
 import { type Command, type CommandOutput, runCommand } from "../lib/command-line/command.ts";
 import { checkShell } from "../lib/command-line/completion-script.ts";
+import { text } from "../lib/command-line/define-flag.ts";
 import type { Flag } from "../lib/command-line/flags.ts";
 import { ExitCode } from "./exit-codes.ts";
 import { backupRestoreFlags, fromFlag, restoreFlags } from "./snapshot-restore-flags.ts";
@@ -20,8 +21,6 @@ const globalFlags: readonly Flag[] = [
     usage: "set the output format (fields, json, protobuf, simple, table)",
   },
 ];
-
-const text = (name: string, usage: string): Flag => ({ name, kind: "string", default: "", usage });
 
 const snapshot: Command = {
   use: "snapshot <subcommand>",

@@ -24,6 +24,7 @@ import {
   skipLostWrites,
   termOf,
 } from "../replication/raft/reconcile.ts";
+import { hexId } from "../requests/describe.ts";
 import { confirmRead } from "../runtime/confirm-read.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { systemClock } from "../runtime/system-clock.ts";
@@ -180,7 +181,7 @@ function textOf(report: RepairReport): string {
     ...writes.map((write) => `lost write: ${write}`),
     ...incompleteBuckets.map((bucket) => `lost rows of bucket: ${bucket}`),
     ...recreatedLeases.map(
-      (id) => `lost lease: ${hexOf(id)}, recreated with a TTL of ${recreatedLeaseTtlSeconds} s`,
+      (id) => `lost lease: ${hexId(id)}, recreated with a TTL of ${recreatedLeaseTtlSeconds} s`,
     ),
     ...(historyBefore === undefined ? [] : [`lost history: compacted at revision ${historyBefore}`]),
   ];
@@ -195,10 +196,8 @@ function textOf(report: RepairReport): string {
   return `${lines.join("\n")}\n`;
 }
 
-const hexOf = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, "0");
-
 /** Keys are in base64, as in etcdctl's JSON. */
 function jsonOf(report: RepairReport): string {
   const keys = report.keys.map(({ key, modRevision }) => ({ key: btoa(key), modRevision }));
-  return `${JSON.stringify({ ...report, keys, recreatedLeases: report.recreatedLeases.map(hexOf) })}\n`;
+  return `${JSON.stringify({ ...report, keys, recreatedLeases: report.recreatedLeases.map(hexId) })}\n`;
 }

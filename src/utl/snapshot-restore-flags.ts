@@ -2,52 +2,45 @@
  * Flags of the restore commands. They are defined separately so that help can be printed without loading the
  * commands.
  */
-import type { Flag } from "../lib/command-line/flags.ts";
 
-const text = (name: string, value: string, usage: string): Flag => ({
-  name,
-  kind: "string",
-  default: value,
-  usage,
-});
+import { text } from "../lib/command-line/define-flag.ts";
+import type { Flag } from "../lib/command-line/flags.ts";
 
 export const defaultClusterToken = "etcd-cluster";
 
 /** Flags that specify the output directory, the member and its cluster. */
 export const newMemberFlags: readonly Flag[] = [
-  text("data-dir", "", "Path to the output data directory"),
-  text("wal-dir", "", "Path to the WAL directory (use --data-dir if none given)"),
+  text("data-dir", "Path to the output data directory"),
+  text("wal-dir", "Path to the WAL directory (use --data-dir if none given)"),
   text(
     "initial-cluster",
-    "default=http://localhost:2380",
     "Initial cluster configuration for restore bootstrap",
+    "default=http://localhost:2380",
   ),
   text(
     "initial-cluster-token",
-    defaultClusterToken,
     "Initial cluster token for the etcd cluster during restore bootstrap",
+    defaultClusterToken,
   ),
   text(
     "initial-advertise-peer-urls",
-    "http://localhost:2380",
     "List of this member's peer URLs to advertise to the rest of the cluster",
+    "http://localhost:2380",
   ),
-  text("name", "default", "Human-readable name for this member"),
+  text("name", "Human-readable name for this member", "default"),
 ];
 
 const destinationFlags: readonly Flag[] = [
   text(
     "config-file",
-    "",
     "The member's configuration file. Supplies the name, peer URLs, initial cluster and token, the data and WAL directories, and the shared log; flags override it",
   ),
   ...newMemberFlags,
   text(
     "shared-log",
-    "",
     "Create a shared log at this postgres:// URL instead of a data directory. Needs space for a copy of the data in TMPDIR",
   ),
-  text("shared-log-password-file", "", "File that contains the password for --shared-log"),
+  text("shared-log-password-file", "File that contains the password for --shared-log"),
 ];
 
 /** Flags of `etcdutl snapshot restore`. */
@@ -83,17 +76,13 @@ export const restoreFlags: readonly Flag[] = [
 ];
 
 export const fromFlag: Flag = {
-  ...text("from", "", "Required. The backup target: a directory, or s3://bucket/prefix"),
+  ...text("from", "Required. The backup target: a directory, or s3://bucket/prefix"),
   isRequired: true,
 };
 
 /** Flags of `etclite utl restore`. */
 export const backupRestoreFlags: readonly Flag[] = [
-  text(
-    "from",
-    "",
-    "The backup target: a directory, or s3://bucket/prefix (default: backup-to in --config-file)",
-  ),
+  text("from", "The backup target: a directory, or s3://bucket/prefix (default: backup-to in --config-file)"),
   {
     name: "to-revision",
     kind: "uint",
@@ -102,15 +91,13 @@ export const backupRestoreFlags: readonly Flag[] = [
   },
   text(
     "to-time",
-    "",
     'Restore to this point in time: a timestamp ("2026-12-23T14:05:00Z"; local time without the Z) or a duration ago (10m)',
   ),
   text(
     "timeline",
-    "",
     "Restore this timeline and its ancestors. Required if several histories contain the recovery point",
   ),
-  { ...text("branch", "", "Former name of --timeline"), isHidden: true },
+  { ...text("branch", "Former name of --timeline"), isHidden: true },
   {
     name: "keep-revisions",
     kind: "bool",

@@ -1,4 +1,6 @@
 /** Opens or creates the WAL in a directory. */
+
+import { sameBytes } from "../lib/bytes.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { flushesDriveCache, nodeDisk } from "../runtime/disk.ts";
@@ -7,7 +9,7 @@ import { systemClock } from "../runtime/system-clock.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { emptyLogState } from "./log-state.ts";
-import { type ReadLogResult, readLog, sameBytes } from "./read-log.ts";
+import { type ReadLogResult, readLog } from "./read-log.ts";
 import { repairTail } from "./repair.ts";
 import { listSegments, type SegmentList, segmentsFrom } from "./segment-list.ts";
 import type { SegmentName } from "./segment-name.ts";

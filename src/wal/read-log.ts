@@ -1,5 +1,6 @@
 /** Reads a sequence of segments to the end of the WAL. Shared by `open.ts` and `verify.ts`. */
 
+import { sameBytes } from "../lib/bytes.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
@@ -111,10 +112,4 @@ function checkEnd(path: string, { end }: ReadSegmentResult, { state, base }: Rep
     const reason = `the log ends with entry ${state.lastIndex}, but entries up to ${base} were applied,`;
     throw new WalCorruptError(path, end, reason);
   }
-}
-
-export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

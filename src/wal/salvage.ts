@@ -1,5 +1,6 @@
 /** Reads what is left of a WAL that `openWal` rejects, and replaces such a WAL. */
 import type { Entry, EntryType, HardState, LogPosition, SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import { sameBytes } from "../lib/bytes.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
@@ -14,7 +15,6 @@ import {
   segmentHeaderBytes,
   unitBytes,
 } from "./format.ts";
-import { sameBytes } from "./read-log.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 import { listSegments } from "./segment-list.ts";
 import { brokenSuffix, type SegmentName } from "./segment-name.ts";

@@ -3,13 +3,13 @@ import type { PlainInit } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { KeyValue as KeyValueFields } from "../../gen/plain.ts";
-import { noBytes, prefixEnd } from "../../lib/bytes.ts";
+import { concatBytes, noBytes, prefixEnd } from "../../lib/bytes.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";
 import type { Method } from "../methods/method.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
-import { type Bytes, joinBytes } from "../text.ts";
+import type { Bytes } from "../text.ts";
 import { childController, pause } from "../waiting.ts";
 import { Watcher } from "../watcher.ts";
 import { bytesOf, type Rules, rule } from "./arguments.ts";
@@ -126,7 +126,7 @@ export class Keyspace {
   }
 
   nested(prefix: Bytes): Keyspace {
-    return new Keyspace(this.connection, joinBytes(this.prefix, bytesOf("prefix", prefix)));
+    return new Keyspace(this.connection, concatBytes([this.prefix, bytesOf("prefix", prefix)]));
   }
 
   /** Returns the key as the server stores it. */
@@ -155,7 +155,7 @@ export class Keyspace {
   }
 
   #prefixed(key: Uint8Array): Uint8Array {
-    return this.prefix.length === 0 ? key : joinBytes(this.prefix, key);
+    return this.prefix.length === 0 ? key : concatBytes([this.prefix, key]);
   }
 
   keyValue(fields: KeyValueFields): KeyValue {

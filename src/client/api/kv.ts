@@ -1,9 +1,10 @@
 /** The key-value API. Keys and values are passed as strings or bytes, and values also as JSON. */
 import type { PlainInit } from "../../codec/services.ts";
 import type * as wire from "../../gen/plain.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { TimeoutError } from "../client-error.ts";
 import * as methods from "../methods/kv.ts";
-import { type Bytes, joinBytes } from "../text.ts";
+import type { Bytes } from "../text.ts";
 import { pause, remainingMs } from "../waiting.ts";
 import { check, checkOptions, int64Of, jsonOf, type LeaseId, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
@@ -122,7 +123,7 @@ export class KeyValues {
       request.limit = BigInt(Math.min(left, pageSize));
       const { kvs, more, header } = await this.#range(request, options);
       // Computed first, because the consumer may modify the bytes that it receives.
-      if (more) request.key = joinBytes(kvs.at(-1)!.key, Uint8Array.of(0));
+      if (more) request.key = concatBytes([kvs.at(-1)!.key, Uint8Array.of(0)]);
       request.revision ||= header!.revision;
       for (const kv of kvs) {
         signal?.throwIfAborted();

@@ -10,13 +10,13 @@ import {
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
 } from "../../gen/services.ts";
-import { prefixEnd } from "../../lib/bytes.ts";
-import { joinBytes, toBytes } from "../text.ts";
+import { concatBytes, prefixEnd } from "../../lib/bytes.ts";
+import { toBytes } from "../text.ts";
 
 /** The common prefix of all waiter keys under `name`. */
-export const prefixOf = (name: Uint8Array): Uint8Array => joinBytes(name, toBytes("/"));
+export const prefixOf = (name: Uint8Array): Uint8Array => concatBytes([name, toBytes("/")]);
 export const keyOf = (prefix: Uint8Array, lease: bigint): Uint8Array =>
-  joinBytes(prefix, toBytes(lease.toString(16)));
+  concatBytes([prefix, toBytes(lease.toString(16))]);
 
 /** A range request for the oldest waiter key. */
 export const oldest = (prefix: Uint8Array): PlainInit<RangeRequest> =>

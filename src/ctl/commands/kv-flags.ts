@@ -1,6 +1,7 @@
 /** Flags and usage strings that are shared with the line parsers of `txn` and interactive `watch`. */
+
+import { bool, int, text } from "../../lib/command-line/define-flag.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
-import { bool, int, text } from "../define-command.ts";
 
 export const getFlags: readonly Flag[] = [
   text("consistency", "Linearizable(l) or Serializable(s)", "l", ["l", "s"]),

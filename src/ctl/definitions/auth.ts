@@ -1,6 +1,7 @@
 /** Definitions of the auth, role and user commands. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, type Runner, text } from "../define-command.ts";
+import { bool, text } from "../../lib/command-line/define-flag.ts";
+import type { Runner } from "../define-command.ts";
 
 const group = "Authentication commands";
 

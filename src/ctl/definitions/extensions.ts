@@ -1,6 +1,7 @@
 /** Definitions of the commands that etclite adds to etcdctl. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, int, type Runner, text } from "../define-command.ts";
+import { bool, int, text } from "../../lib/command-line/define-flag.ts";
+import type { Runner } from "../define-command.ts";
 
 const group = "etclite extensions";
 

@@ -1,5 +1,6 @@
 /** Definitions of the key-value and lease commands. */
 import type { Command } from "../../lib/command-line/command.ts";
+import { bool } from "../../lib/command-line/define-flag.ts";
 import {
   atTimeFlag,
   delFlags,
@@ -13,7 +14,7 @@ import {
   putUse,
   watchFlags,
 } from "../commands/kv-flags.ts";
-import { bool, type Runner } from "../define-command.ts";
+import type { Runner } from "../define-command.ts";
 
 const putLong = `
 Puts the given key into the store.

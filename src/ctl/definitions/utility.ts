@@ -1,8 +1,9 @@
 /** Definitions of the concurrency and utility commands. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { checkShell } from "../../lib/command-line/completion-script.ts";
+import { bool, int, text } from "../../lib/command-line/define-flag.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
-import { bool, int, type Runner, text } from "../define-command.ts";
+import type { Runner } from "../define-command.ts";
 
 const concurrency = "Concurrency commands";
 const group = "Utility commands";

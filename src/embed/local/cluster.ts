@@ -13,11 +13,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ConfigError } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
-import { createLogger, type Logger, silentLogger } from "../../lib/logger.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { FreePorts } from "../../runtime/free-ports.ts";
 import { checkNodeVersion } from "../../runtime/node-version.ts";
-import { preciseWallMs } from "../../runtime/wall-clock.ts";
+import { callbackLogger } from "../callback-logger.ts";
 import { layOut } from "./layout.ts";
 import type { LocalMember } from "./local-member.ts";
 import { type ClusterUser, checkOptions, type EtcdClusterOptions, type MemberStatus } from "./options.ts";
@@ -210,7 +209,7 @@ export class EtcdCluster implements AsyncDisposable {
     const { LocalMember } = await import("./local-member.ts");
     const failed = new AbortController();
     const shared = {
-      logger: loggerOf(options),
+      logger: options.command?.logger ?? callbackLogger(options.onLog, options.logLevel ?? "info"),
       hasPeers: configs.length > 1,
       hasFaults,
       controlUrl: command?.controlUrl,
@@ -326,17 +325,6 @@ export class EtcdCluster implements AsyncDisposable {
 }
 
 const termOf = ({ running }: LocalMember): number => running!.server.log.term;
-
-function loggerOf({ command, onLog, logLevel: level = "info" }: EtcdClusterOptions): Logger {
-  if (command) return command.logger;
-  if (!onLog) return silentLogger;
-  return createLogger({
-    sink: { write: (line) => onLog(line) },
-    wallMs: preciseWallMs,
-    level,
-    caller: "server",
-  });
-}
 
 const aborted = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason), { once: true }));

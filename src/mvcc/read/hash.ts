@@ -16,6 +16,7 @@ import type {
 import { keyValueSize, writeKeyValue } from "../../codec/key-value.ts";
 import { writeBigField, writeLength } from "../../codec/protowire-write.ts";
 import { errors } from "../../errors/table.ts";
+import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { combineCrc32c, crc32c, crc32cOfView } from "../../lib/crc32c.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
@@ -72,12 +73,12 @@ export function* hashAll(
 ): DiskSteps<number> {
   let { hash } = yield* versions;
   for (const bucket of buckets) {
-    hash = crc32c(asciiBytes(bucket), hash);
+    hash = crc32c(fromBinaryKey(bucket), hash);
     const rows = yield* readMeta(layers, bucket);
     let hashed = 0;
     // Sort in steps, because there may be a million leases.
     for (const key of yield* sortInSteps([...rows.keys()])) {
-      hash = crc32c(asciiBytes(key), hash);
+      hash = crc32c(fromBinaryKey(key), hash);
       hash = crc32c(rows.get(key)!, hash);
       if (++hashed % rowsPerStep === 0) yield;
     }
@@ -86,12 +87,8 @@ export function* hashAll(
   return hash;
 }
 
-function asciiBytes(text: string): Uint8Array {
-  return Uint8Array.from(text, (unit) => unit.charCodeAt(0));
-}
-
 class Hasher {
-  #crc = crc32c(asciiBytes("key"));
+  #crc = crc32c(fromBinaryKey("key"));
   readonly #view: ReadView;
   readonly #compactRevision: Revision;
   /** Encoded rows that are not in `#crc` yet, up to `#batchEnd`. The CRC is several times faster on long inputs. */

@@ -13,6 +13,7 @@ import { decodeEntry, entrySize, writeEntry } from "../../codec/raft-log.ts";
 import { messageSize, writeMessage } from "../../codec/raft-message.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { writeUint64 } from "../../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import {
@@ -22,7 +23,6 @@ import {
   FrameError,
   type FrameLimits,
   isLinkHeartbeat,
-  writeUint64,
 } from "./frame.ts";
 import { readMessage } from "./message-frames.ts";
 

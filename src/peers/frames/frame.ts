@@ -48,20 +48,6 @@ export function isLinkHeartbeat(message: Message): boolean {
   return message.type === MessageType.heartbeat && message.from === 0n && message.to === 0n;
 }
 
-const two32 = 0x1_0000_0000;
-
-export function writeUint64(buffer: Uint8Array, at: number, value: number): number {
-  let high = Math.floor(value / two32);
-  let low = value % two32;
-  for (let i = 3; i >= 0; i--) {
-    buffer[at + i] = high & 0xff;
-    high = Math.floor(high / 256);
-    buffer[at + 4 + i] = low & 0xff;
-    low = Math.floor(low / 256);
-  }
-  return at + 8;
-}
-
 /**
  * Rejects messages that no correct member sends and that the Raft core would treat as a violated invariant:
  * non-consecutive entries, an empty snapshot, or a snapshot with an invalid configuration.

@@ -6,11 +6,12 @@ import { encodeMessage } from "../../codec/raft-message.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { writeUint64 } from "../../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { AppendDecoder, AppendEncoder } from "./append-frames.ts";
 import { ByteQueue } from "./byte-queue.ts";
-import { type FrameDecoder, type FrameEncoder, FrameError, linkHeartbeat, writeUint64 } from "./frame.ts";
+import { type FrameDecoder, type FrameEncoder, FrameError, linkHeartbeat } from "./frame.ts";
 import { MessageDecoder, MessageEncoder } from "./message-frames.ts";
 
 const one = 1n as MemberId;

@@ -5,6 +5,7 @@
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeMessage, messageSize, writeMessage } from "../../codec/raft-message.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
+import { writeUint64 } from "../../lib/bytes.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import {
   checkMessage,
@@ -13,7 +14,6 @@ import {
   FrameError,
   type FrameLimits,
   isLinkHeartbeat,
-  writeUint64,
 } from "./frame.ts";
 
 const lengthBytes = 8;

@@ -2,8 +2,8 @@
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { runSteps } from "../../http/text-stream.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import type { Field } from "../../transport/hpack/encoder.ts";
 import { joinParts } from "../../transport/local/local-call.ts";
@@ -186,16 +186,6 @@ function forwardedMetadata({ metadata, peer }: GrpcCall): Field[] {
   const address = peer.address.replace(/:\d+$/, "");
   fields.push([forwardedFor, before === undefined ? address : `${before}, ${address}`]);
   return fields;
-}
-
-async function runSteps<T>(steps: Steps<T>): Promise<T> {
-  for (;;) {
-    do {
-      const next = steps.next();
-      if (next.done) return next.value;
-    } while (!systemClock.iterationBudget.isOver());
-    await new Promise<void>(systemClock.nextIteration);
-  }
 }
 
 /** Converts an error for the client. A malformed request gets grpc-go's text. */

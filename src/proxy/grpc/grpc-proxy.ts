@@ -3,8 +3,8 @@
  * many clients.
  */
 import type { Command, CommandCall } from "../../lib/command-line/command.ts";
-import { createLogger, type Logger } from "../../lib/logger.ts";
-import { notifySystemd } from "../../runtime/notify-systemd.ts";
+import { createLogger } from "../../lib/logger.ts";
+import { reportToSystemd } from "../../runtime/notify-systemd.ts";
 import { localZone, preciseWallMs } from "../../runtime/wall-clock.ts";
 import { type ProxyEnvironment, startProxy } from "./proxy-server.ts";
 import { proxyFlags, validateFlags } from "./settings.ts";
@@ -53,10 +53,4 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
     output.err(`${(error as Error).message}\n`);
     return 1;
   }
-}
-
-function reportToSystemd(logger: Logger, state: string): void {
-  notifySystemd(state).catch((error: Error) =>
-    logger.warn("failed to notify systemd", { state, error: error.message }),
-  );
 }

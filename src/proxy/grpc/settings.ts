@@ -1,35 +1,17 @@
 /** The flags of `etcd grpc-proxy start` and their validation. */
+
+import { bool, duration, int, text } from "../../lib/command-line/define-flag.ts";
 import type { Flag, FlagValues } from "../../lib/command-line/flags.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-
-const text = (name: string, value: string, usage: string): Flag => ({
-  name,
-  kind: "string",
-  default: value,
-  usage,
-});
-const bool = (name: string, usage: string): Flag => ({ name, kind: "bool", default: false, usage });
-const int = (name: string, value: number, usage: string): Flag => ({
-  name,
-  kind: "int",
-  default: BigInt(value),
-  usage,
-});
-const duration = (name: string, ms: number, usage: string): Flag => ({
-  name,
-  kind: "duration",
-  default: ms,
-  usage,
-});
 
 const maxInt32 = 2 ** 31 - 1;
 const maxUint32 = 2 ** 32 - 1;
 
 export const proxyFlags: readonly Flag[] = [
-  text("listen-addr", "127.0.0.1:23790", "listen address"),
-  text("discovery-srv", "", "domain name to query for SRV records describing cluster endpoints"),
-  text("discovery-srv-name", "", "service name to query when using DNS discovery"),
-  text("metrics-addr", "", "listen for endpoint /metrics requests on an additional interface"),
+  text("listen-addr", "listen address", "127.0.0.1:23790"),
+  text("discovery-srv", "domain name to query for SRV records describing cluster endpoints"),
+  text("discovery-srv-name", "service name to query when using DNS discovery"),
+  text("metrics-addr", "listen for endpoint /metrics requests on an additional interface"),
   bool("insecure-discovery", "accept insecure SRV records"),
   {
     name: "endpoints",
@@ -37,16 +19,12 @@ export const proxyFlags: readonly Flag[] = [
     default: ["127.0.0.1:2379"],
     usage: "comma separated etcd cluster endpoints",
   },
-  duration("endpoints-auto-sync-interval", 0, "etcd endpoints auto sync interval (disabled by default)"),
-  duration(
-    "dial-keepalive-time",
-    0,
-    "keepalive time for client(grpc-proxy) connections (default 0, disable).",
-  ),
+  duration("endpoints-auto-sync-interval", "etcd endpoints auto sync interval (disabled by default)"),
+  duration("dial-keepalive-time", "keepalive time for client(grpc-proxy) connections (default 0, disable)."),
   duration(
     "dial-keepalive-timeout",
-    20_000,
     "keepalive timeout for client(grpc-proxy) connections (default 20s).",
+    20_000,
   ),
   bool(
     "permit-without-stream",
@@ -54,54 +32,61 @@ export const proxyFlags: readonly Flag[] = [
   ),
   text(
     "advertise-client-url",
-    "127.0.0.1:23790",
     "advertise address to register (must be reachable by client)",
+    "127.0.0.1:23790",
   ),
   text(
     "resolver-prefix",
-    "",
     "prefix to use for registering proxy (must be shared with other grpc-proxy members)",
   ),
-  { ...int("resolver-ttl", 0, "specify TTL, in seconds, when registering proxy endpoints"), unit: "seconds" },
-  text("namespace", "", "string to prefix to all keys for namespacing requests"),
+  { ...int("resolver-ttl", "specify TTL, in seconds, when registering proxy endpoints"), unit: "seconds" },
+  text("namespace", "string to prefix to all keys for namespacing requests"),
   bool(
     "enable-pprof",
     'Enable runtime profiling data via HTTP server. Address is at client URL + "/debug/pprof/"',
   ),
-  text("data-dir", "default.proxy", "Data directory for persistent data"),
+  text("data-dir", "Data directory for persistent data", "default.proxy"),
   {
-    ...int("max-send-bytes", 1.5 * 1024 * 1024, "message send limits in bytes (default value is 1.5 MiB)"),
+    ...int(
+      "max-send-bytes",
+      "message send limits in bytes (default value is 1.5 MiB)",
+      BigInt(1.5 * 1024 * 1024),
+    ),
     unit: "bytes",
   },
   {
-    ...int("max-recv-bytes", maxInt32, "message receive limits in bytes (default value is math.MaxInt32)"),
+    ...int(
+      "max-recv-bytes",
+      "message receive limits in bytes (default value is math.MaxInt32)",
+      BigInt(maxInt32),
+    ),
     unit: "bytes",
   },
   duration(
     "grpc-keepalive-min-time",
-    5_000,
     "Minimum interval duration that a client should wait before pinging proxy.",
+    5_000,
   ),
   duration(
     "grpc-keepalive-interval",
-    7_200_000,
     "Frequency duration of server-to-client ping to check if a connection is alive (0 to disable).",
+    7_200_000,
   ),
   duration(
     "grpc-keepalive-timeout",
-    20_000,
     "Additional duration of wait before closing a non-responsive connection (0 to disable).",
+    20_000,
   ),
-  text("cert", "", "identify secure connections with etcd servers using this TLS certificate file"),
-  text("key", "", "identify secure connections with etcd servers using this TLS key file"),
-  text("cacert", "", "verify certificates of TLS-enabled secure etcd servers using this CA bundle"),
+  text("cert", "identify secure connections with etcd servers using this TLS certificate file"),
+  text("key", "identify secure connections with etcd servers using this TLS key file"),
+  text("cacert", "verify certificates of TLS-enabled secure etcd servers using this CA bundle"),
   bool(
     "insecure-skip-tls-verify",
     "skip authentication of etcd server TLS certificates (CAUTION: this option should be enabled only for testing purposes)",
   ),
-  text("cert-file", "", "identify secure connections to the proxy using this TLS certificate file"),
-  text("key-file", "", "identify secure connections to the proxy using this TLS key file"),
-  text("trusted-ca-file", "", "verify certificates of TLS-enabled secure proxy using this CA bundle"),
+  text("cert-file", "identify secure connections to the proxy using this TLS certificate file"),
+  text("key-file", "identify secure connections to the proxy using this TLS key file"),
+  text("trusted-ca-file", "verify certificates of TLS-enabled secure proxy using this CA bundle"),
   {
     name: "listen-cipher-suites",
     kind: "strings",
@@ -110,7 +95,7 @@ export const proxyFlags: readonly Flag[] = [
       "Comma-separated list of supported TLS cipher suites between client/proxy (empty will be auto-populated).",
   },
   bool("auto-tls", "proxy TLS using generated certificates"),
-  text("client-crl-file", "", "proxy client certificate revocation list file."),
+  text("client-crl-file", "proxy client certificate revocation list file."),
   {
     name: "self-signed-cert-validity",
     kind: "uint",
@@ -119,12 +104,11 @@ export const proxyFlags: readonly Flag[] = [
   },
   text(
     "tls-min-version",
-    "TLS1.2",
     "Minimum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3.",
+    "TLS1.2",
   ),
   text(
     "tls-max-version",
-    "",
     "Maximum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3 (empty: the latest supported).",
   ),
   bool(
@@ -133,7 +117,6 @@ export const proxyFlags: readonly Flag[] = [
   ),
   text(
     "experimental-leasing-prefix",
-    "",
     "leasing metadata prefix for disconnected linearized reads. (Not supported by etclite.)",
   ),
   bool("experimental-enable-grpc-logging", "logging all grpc requests and responses"),

@@ -1,31 +1,24 @@
 /** `etcd gateway start`: a TCP proxy in front of a cluster, for clients that know only one address. */
 import { randomInt } from "node:crypto";
 import type { Command, CommandCall } from "../../lib/command-line/command.ts";
+import { text } from "../../lib/command-line/define-flag.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { createLogger, type Logger } from "../../lib/logger.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
-import { notifySystemd } from "../../runtime/notify-systemd.ts";
+import { reportToSystemd } from "../../runtime/notify-systemd.ts";
 import { localZone, preciseWallMs } from "../../runtime/wall-clock.ts";
 import { discoveredServers } from "../discovered-servers.ts";
 import { type Endpoint, Remotes } from "./remotes.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
-const text = (name: string, value: string, usage: string): Flag => ({
-  name,
-  kind: "string",
-  default: value,
-  usage,
-});
-
 const flags: readonly Flag[] = [
-  text("listen-addr", "127.0.0.1:23790", "listen address"),
-  text("discovery-srv", "", "DNS domain used to bootstrap initial cluster"),
-  text("discovery-srv-name", "", "service name to query when using DNS discovery"),
+  text("listen-addr", "listen address", "127.0.0.1:23790"),
+  text("discovery-srv", "DNS domain used to bootstrap initial cluster"),
+  text("discovery-srv-name", "service name to query when using DNS discovery"),
   { name: "insecure-discovery", kind: "bool", default: false, usage: "accept insecure SRV records" },
   text(
     "trusted-ca-file",
-    "",
     "path to the client server TLS CA file for verifying the discovered endpoints when discovery-srv is provided.",
   ),
   {
@@ -72,9 +65,7 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
     await checkNoLoop(endpoints, listen, values.string("listen-addr"));
     const proxy = await TcpProxy.listen({ ...listen, remotes, retryDelayMs, logger });
     logger.info("ready to proxy client requests", { endpoints: remotes.all.map(({ address }) => address) });
-    notifySystemd("READY=1").catch((error: Error) =>
-      logger.warn("failed to notify systemd", { error: error.message }),
-    );
+    reportToSystemd(logger, "READY=1");
     await new Promise<void>((resolve) => {
       process.once("SIGTERM", resolve);
       process.once("SIGINT", resolve);

@@ -1,12 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import {
-  type ConfChangeSingle,
-  ConfChangeTransition,
-  type ConfChangeType,
-  describeConfChange,
-} from "../../codec/conf-change.ts";
+import { type ConfChangeSingle, ConfChangeTransition, type ConfChangeType } from "../../codec/conf-change.ts";
 import {
   decodeConfChange,
   decodeConfChangeV2,
@@ -19,6 +14,7 @@ import { ConfChangeSchema, ConfChangeV2Schema } from "../../gen/raftpb/raft_pb.t
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { describeConfig } from "../reconfigure.ts";
+import { describeConfChange } from "../testing/describe-conf-change.ts";
 import { applyChange, ConfChangeError, checkConfig, enterJoint, leaveJoint, simple } from "./changer.ts";
 
 const types = { v: 0, r: 1, u: 2, l: 3 } as const;

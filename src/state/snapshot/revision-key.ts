@@ -3,13 +3,13 @@
  * the main revision (8 bytes, big-endian), "_", the sub-revision (8 bytes, big-endian), and a trailing "t"
  * for a tombstone.
  */
+import { writeUint64 } from "../../lib/bytes.ts";
 
 export const revisionKeyBytes = 17;
 export const tombstoneKeyBytes = 18;
 
 const separator = 0x5f;
 const tombstoneMarker = 0x74;
-const two32 = 2 ** 32;
 
 export interface RevisionKey {
   readonly main: number;
@@ -19,9 +19,9 @@ export interface RevisionKey {
 
 export function encodeRevisionKey(main: number, sub: number, isTombstone = false): Uint8Array {
   const bytes = new Uint8Array(isTombstone ? tombstoneKeyBytes : revisionKeyBytes);
-  writeNumber(bytes, 0, main);
+  writeUint64(bytes, 0, main);
   bytes[8] = separator;
-  writeNumber(bytes, 9, sub);
+  writeUint64(bytes, 9, sub);
   if (isTombstone) bytes[17] = tombstoneMarker;
   return bytes;
 }
@@ -39,7 +39,7 @@ export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
 /** Encodes an index or term as etcd does: 8 bytes, big-endian. */
 export function encodeNumber(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
-  writeNumber(bytes, 0, value);
+  writeUint64(bytes, 0, value);
   return bytes;
 }
 
@@ -47,17 +47,6 @@ export function encodeNumber(value: number): Uint8Array {
 export function decodeNumber(bytes: Uint8Array): number | undefined {
   const value = bytes.length === 8 ? readNumber(bytes, 0) : Number.NaN;
   return Number.isSafeInteger(value) ? value : undefined;
-}
-
-function writeNumber(bytes: Uint8Array, at: number, value: number): void {
-  let high = Math.floor(value / two32);
-  let low = value >>> 0;
-  for (let i = 3; i >= 0; i--) {
-    bytes[at + i] = high;
-    bytes[at + 4 + i] = low;
-    high >>>= 8;
-    low >>>= 8;
-  }
 }
 
 function readNumber(bytes: Uint8Array, at: number): number {

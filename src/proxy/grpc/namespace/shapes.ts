@@ -33,8 +33,6 @@ const keyAndEnd = [
 export const rangeRequest = shape(keyAndEnd, true);
 export const putRequest = shape([[0x0a, "key"]], true);
 export const deleteRangeRequest = shape(keyAndEnd, true);
-/** An empty key is allowed and means the start of the namespace. */
-export const watchRequest = shape([[0x0a, shape(keyAndEnd)]]);
 
 const compare = shape(
   [

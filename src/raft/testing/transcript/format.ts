@@ -1,12 +1,12 @@
 /** Formats messages, entries, Readys and members for transcripts. */
 
-import { describeConfChange } from "../../../codec/conf-change.ts";
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
 import { messageName } from "../../message.ts";
 import type { Ready } from "../../ready.ts";
 import { describeConfig } from "../../reconfigure.ts";
+import { describeConfChange } from "../describe-conf-change.ts";
 import { toText } from "../machine.ts";
 import type { TestMember } from "../member.ts";
 

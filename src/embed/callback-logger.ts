@@ -1,0 +1,13 @@
+import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
+import { preciseWallMs } from "../runtime/wall-clock.ts";
+
+/** The logger of an embedded server, which passes each line to the application's `onLog`, if there is one. */
+export function callbackLogger(onLog: ((line: string) => void) | undefined, level: LogLevel): Logger {
+  if (!onLog) return silentLogger;
+  return createLogger({
+    sink: { write: (line) => onLog(line) },
+    wallMs: preciseWallMs,
+    level,
+    caller: "server",
+  });
+}

@@ -1,0 +1,28 @@
+/** Constructors for flags. `value` is the default. */
+import type { Flag } from "./flags.ts";
+
+export const bool = (name: string, usage: string, value = false): Flag => ({
+  name,
+  kind: "bool",
+  default: value,
+  usage,
+});
+export const int = (name: string, usage: string, value = 0n): Flag => ({
+  name,
+  kind: "int",
+  default: value,
+  usage,
+});
+export const text = (name: string, usage: string, value = "", choices?: readonly string[]): Flag => ({
+  name,
+  kind: "string",
+  default: value,
+  usage,
+  ...(choices === undefined ? {} : { choices }),
+});
+export const duration = (name: string, usage: string, valueMs = 0): Flag => ({
+  name,
+  kind: "duration",
+  default: valueMs,
+  usage,
+});
