@@ -66,8 +66,11 @@ export function runsOn(runtime: string, file: string): boolean {
 }
 
 const batchFilesMax = 12;
-/** A top-level hook would also apply to other files' tests, and those would start during a top-level `await`. */
-const needsOwnProcess = /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b/m;
+/**
+ * A top-level hook would also apply to other files' tests, those would start during a top-level `await`, and their memory
+ * would be part of a measurement.
+ */
+const needsOwnProcess = /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b|heapSnapshot|memoryUsage/m;
 
 /**
  * Groups neighbouring files to run in one process, because loading the modules takes longer than most files' tests.
