@@ -9,7 +9,8 @@ const neverCompared = [
   // These depend on the storage engine or on timing.
   /^etcd_(debugging_)?disk_(wal|backend_commit)_/,
   /^etcd_mvcc_db_(total_size|open_read_transactions)/,
-  /^etcd_network_peer_sent_failures_total/,
+  /^etcd_network_peer_(sent_failures_total|round_trip_time_seconds)/,
+  /^etcd_server_(heartbeat_send_failures|slow_apply|slow_read_indexes)_total/,
   // Steps of etcd's implementation that etclite does not have.
   /^etcd_debugging_(server_watch_send_loop|mvcc_(db|index)_compaction_pause)_/,
 ];
