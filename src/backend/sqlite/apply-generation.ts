@@ -7,7 +7,7 @@
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { headCheck, leasedCheck, valueCheck } from "./checks.ts";
+import { headChecksum, leasedChecksum, valueChecksum } from "./checksums.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
 import { HeadWriter, inconsistentVersion, type StoredHead } from "./head-tables.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
@@ -149,7 +149,7 @@ export class GenerationWriter {
         "the key has no row in the leased table",
       );
     }
-    if (to !== null) this.#insertLeased.run(to, key, leasedCheck(to, key));
+    if (to !== null) this.#insertLeased.run(to, key, leasedChecksum(to, key));
   }
 
   /** Reads and verifies the key's stored head. `creates` states that the key is not live. */
@@ -179,9 +179,22 @@ export class GenerationWriter {
     const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
     const head = headOf(generation, row, seq, chain);
     const { main, sub, create_rev, version, lease } = head;
-    const check = headCheck(head, prev, key);
-    const valueSum = valueCheck(value, check);
-    this.#insertLog.run(seq, main, sub, create_rev, version, lease, prev, chain, check, valueSum, key, value);
+    const checksum = headChecksum(head, prev, key);
+    const storedValueChecksum = valueChecksum(value, checksum);
+    this.#insertLog.run(
+      seq,
+      main,
+      sub,
+      create_rev,
+      version,
+      lease,
+      prev,
+      chain,
+      checksum,
+      storedValueChecksum,
+      key,
+      value,
+    );
   }
 }
 

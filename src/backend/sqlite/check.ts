@@ -11,7 +11,7 @@ import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError } from "../errors.ts";
 import { ValueFileCheck } from "./check-values.ts";
-import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
+import { curRow, headChecksum, leasedChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { isCorrupt, toBackendError } from "./failures.ts";
@@ -284,9 +284,9 @@ class StoreCheck {
 
   #checkLogRow(row: LogRow, state: State, before: LogRow | undefined): void {
     const name = `log row ${row.seq}`;
-    if (headCheck(row, row.prev, row.key) !== row.head_check)
+    if (headChecksum(row, row.prev, row.key) !== row.head_check)
       this.#corruptHead(`${name}: the head fails its checksum`);
-    if (valueCheck(row.value, row.head_check) !== row.value_check) {
+    if (valueChecksum(row.value, row.head_check) !== row.value_check) {
       this.#corruptValues++;
       this.#report(`${name}: the value fails its checksum`);
     } else if (typeof row.value === "string") {
@@ -340,7 +340,7 @@ class StoreCheck {
       // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `${table} ${keyName(row.key)}`;
-      if (headCheck(row, curRow, row.key) !== row.head_check)
+      if (headChecksum(row, curRow, row.key) !== row.head_check)
         this.#corruptHead(`${name}: fails its checksum`);
       else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
@@ -370,7 +370,8 @@ class StoreCheck {
     for (const row of this.#db.prepare<LeasedRow>("SELECT * FROM leased").iterate()) {
       stored++;
       const name = `leased ${keyName(row.key)}`;
-      if (leasedCheck(row.lease, row.key) !== row.row_check) this.#corruptHead(`${name}: fails its checksum`);
+      if (leasedChecksum(row.lease, row.key) !== row.row_check)
+        this.#corruptHead(`${name}: fails its checksum`);
       const lease = find.get(row.key)?.lease;
       if (!lease || Buffer.compare(lease, row.lease) !== 0)
         this.#report(`${name}: the lease differs from the key's lease`);
@@ -380,7 +381,7 @@ class StoreCheck {
 
   #checkMeta(): void {
     for (const row of this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").iterate()) {
-      if (metaCheck(row.bucket, row.key, row.value) !== row.row_check) {
+      if (metaChecksum(row.bucket, row.key, row.value) !== row.row_check) {
         this.#report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
         continue;
       }

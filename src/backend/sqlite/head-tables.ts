@@ -6,7 +6,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck } from "./checks.ts";
+import { curRow, headChecksum } from "./checksums.ts";
 import { type CurRow, type HeadTableName, tableOf } from "./schema.ts";
 import { isCurIntact, keyName, verifyCur } from "./verify-row.ts";
 
@@ -100,9 +100,9 @@ export class HeadWriter {
     const table = tableOf(version);
     if (storedIn !== undefined && storedIn !== table) this.#statements[storedIn].remove.run(key);
     const { insert, update } = this.#statements[table];
-    const check = headCheck(head, curRow, key);
+    const checksum = headChecksum(head, curRow, key);
     const statement = storedIn === table ? update : insert;
-    const { changes } = statement.run(version, main, sub, create_rev, lease, seq, chain, check, key);
+    const { changes } = statement.run(version, main, sub, create_rev, lease, seq, chain, checksum, key);
     if (Number(changes) !== 1) throw inconsistentVersion(this.#file, key);
   }
 }

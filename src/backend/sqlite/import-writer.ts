@@ -10,7 +10,7 @@
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { leasedCheck } from "./checks.ts";
+import { leasedChecksum } from "./checksums.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
 import { HeadWriter } from "./head-tables.ts";
 import { KeyFilter } from "./key-filter.ts";
@@ -168,6 +168,6 @@ export class ImportWriter {
         "the key has no row in the leased table",
       );
     }
-    if (lease !== null) this.#insertLeased.run(lease, key, leasedCheck(lease, key));
+    if (lease !== null) this.#insertLeased.run(lease, key, leasedChecksum(lease, key));
   }
 }

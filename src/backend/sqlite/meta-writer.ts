@@ -1,6 +1,6 @@
 /** Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current. */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { metaCheck } from "./checks.ts";
+import { metaChecksum } from "./checksums.ts";
 import type { SealWriter } from "./seal.ts";
 
 export class MetaWriter {
@@ -19,9 +19,9 @@ export class MetaWriter {
 
   /** An undefined `value` deletes the row. */
   set(bucket: string, key: Uint8Array, value: Uint8Array | undefined): void {
-    const check = value === undefined ? 0 : metaCheck(bucket, key, value);
-    this.#seal.replaceMeta(this.#find.get(bucket, key)?.row_check ?? 0, check);
+    const checksum = value === undefined ? 0 : metaChecksum(bucket, key, value);
+    this.#seal.replaceMeta(this.#find.get(bucket, key)?.row_check ?? 0, checksum);
     if (value === undefined) this.#delete.run(bucket, key);
-    else this.#put.run(bucket, key, value, check);
+    else this.#put.run(bucket, key, value, checksum);
   }
 }

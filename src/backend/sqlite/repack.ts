@@ -4,7 +4,7 @@
  * 90%, and needs no second copy of the database. The rows do not change, so readers are not affected.
  */
 import type { SqliteDatabase, SqliteValue } from "../../runtime/sqlite.ts";
-import { valueCheck } from "./checks.ts";
+import { valueChecksum } from "./checksums.ts";
 import type { CurRow, LogRow, MetaRow } from "./schema.ts";
 import { outOfOrder, verifyCur, verifyLeased, verifyLogHead, verifyMeta } from "./verify-row.ts";
 
@@ -100,5 +100,5 @@ const sizeOf = (value: SqliteValue): number => (typeof value === "number" ? 4 : 
 
 function hasCorruptValue(row: Row): boolean {
   const { value, head_check, value_check } = row as unknown as LogRow;
-  return valueCheck(value, head_check) !== value_check;
+  return valueChecksum(value, head_check) !== value_check;
 }

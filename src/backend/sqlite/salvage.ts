@@ -11,7 +11,7 @@ import type { SqliteDatabase } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";
+import { curRow, headChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
@@ -217,11 +217,11 @@ export class Salvage {
    */
   #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
     const stored = this.#logRow(row.seq);
-    return { row, value: stored && this.#intactValue(stored, headCheck(row, stored.prev, row.key)) };
+    return { row, value: stored && this.#intactValue(stored, headChecksum(row, stored.prev, row.key)) };
   }
 
   #intactValue(row: LogRow, head: number): Uint8Array | undefined {
-    if (valueCheck(row.value, head) !== row.value_check) return undefined;
+    if (valueChecksum(row.value, head) !== row.value_check) return undefined;
     return this.#attempt(() => this.#values.valueOf(row));
   }
 
@@ -263,7 +263,7 @@ export class Salvage {
       const row = this.#attempt(() => select.get(bytes) ?? null);
       if (row === null) return;
       const belongs = row && tableOf(row.version) === table;
-      if (belongs && headCheck(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
+      if (belongs && headChecksum(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
         yield row;
         from = `${toBinaryKey(row.key)}\0`;
         continue;
@@ -292,7 +292,8 @@ export class Salvage {
       const rows = this.#attempt(() => select.all(bucket));
       if (rows === undefined) lose(bucket);
       for (const { key, value, row_check } of rows ?? []) {
-        if (metaCheck(bucket, key, value) === row_check) meta.push({ bucket, key: toBinaryKey(key), value });
+        if (metaChecksum(bucket, key, value) === row_check)
+          meta.push({ bucket, key: toBinaryKey(key), value });
         else lose(bucket);
       }
     }
@@ -302,7 +303,7 @@ export class Salvage {
     );
     for (const { bucket, key, value, row_check } of all ?? []) {
       // The copy builds its own free list.
-      if (bucket !== blocksBucket && metaCheck(bucket, key, value) !== row_check) lose(bucket);
+      if (bucket !== blocksBucket && metaChecksum(bucket, key, value) !== row_check) lose(bucket);
     }
     return { meta, incompleteBuckets: [...incomplete] };
   }
@@ -335,8 +336,8 @@ export class Salvage {
 
 /** Whether `value` passes the checksum in `row`, or in the intact reference that `row` holds. */
 function isValueOf(row: LogRow, value: Uint8Array): boolean {
-  if (typeof row.value !== "string" || valueCheck(row.value, row.head_check) !== row.value_check)
-    return valueCheck(value, row.head_check) === row.value_check;
+  if (typeof row.value !== "string" || valueChecksum(row.value, row.head_check) !== row.value_check)
+    return valueChecksum(value, row.head_check) === row.value_check;
   const reference = parseReference(row.value);
   return value.length === reference.valueBytes && crc32(value) === reference.crc32;
 }

@@ -10,6 +10,8 @@
  * meta       the durable rows of other modules.
  * state      one row: the position, written in the same transaction as the data.
  *
+ * The columns named `*_check` hold checksums (checksums.ts).
+ *
  * `prev` refers to a missing row only if compaction removed it (see past.ts).
  *
  * Parameters outside VALUES and SET are written `+?`. With a bare `?` in a comparison or LIMIT, the planner

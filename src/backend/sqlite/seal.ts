@@ -8,7 +8,7 @@
  */
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { metaCheck, stateCheck } from "./checks.ts";
+import { metaChecksum, stateChecksum } from "./checksums.ts";
 import type { MetaRow } from "./schema.ts";
 import type { State } from "./state.ts";
 
@@ -53,14 +53,14 @@ export class SealWriter {
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
     // Older etclite releases write the database without updating the seal.
-    const { metaSum, removedRows } = seal?.state === stateCheck(state) ? seal : countTotals(db, state);
+    const { metaSum, removedRows } = seal?.state === stateChecksum(state) ? seal : countTotals(db, state);
     this.#committed = { metaSum, removedRows };
     this.#pending = { ...this.#committed };
   }
 
   /** Records a change to a row of `meta` by its checksums; 0 stands for no row. */
-  replaceMeta(oldCheck: number, newCheck: number): void {
-    this.#pending.metaSum = (this.#pending.metaSum - oldCheck + newCheck) >>> 0;
+  replaceMeta(oldChecksum: number, newChecksum: number): void {
+    this.#pending.metaSum = (this.#pending.metaSum - oldChecksum + newChecksum) >>> 0;
   }
 
   removeRows(count: number): void {
@@ -72,13 +72,13 @@ export class SealWriter {
     const { fileId, mtimeNs } = identify(this.#file);
     const seal: Seal = {
       ...this.#pending,
-      state: stateCheck(state),
+      state: stateChecksum(state),
       fileId,
       ...(occasion === "transaction" && { mtimeNs }),
       ...(occasion === "close" && { isClosed: true }),
     };
     const value = new TextEncoder().encode(JSON.stringify(seal));
-    this.#put.run(sealBucket, sealKey, value, metaCheck(sealBucket, sealKey, value));
+    this.#put.run(sealBucket, sealKey, value, metaChecksum(sealBucket, sealKey, value));
     this.isClosed = occasion === "close";
   }
 
@@ -122,7 +122,7 @@ export function isOtherFile(db: SqliteDatabase, file: string): boolean {
 export function sealProblems(db: SqliteDatabase, file: string, state: State): string[] {
   const seal = readSeal(db);
   if (seal === undefined) return [];
-  if (seal.state !== stateCheck(state)) {
+  if (seal.state !== stateChecksum(state)) {
     // If this is the original file, an older etclite release wrote to it after a downgrade.
     return seal.fileId === identify(file).fileId ? [] : ["state and meta are from different transactions"];
   }
@@ -139,7 +139,7 @@ export function sealProblems(db: SqliteDatabase, file: string, state: State): st
 function readSeal(db: SqliteDatabase): Seal | undefined {
   const select = "SELECT value, row_check FROM meta WHERE bucket = +? AND key = +?";
   const row = db.prepare<Omit<MetaRow, "key">>(select).get(sealBucket, sealKey);
-  if (!row || metaCheck(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
+  if (!row || metaChecksum(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
   return JSON.parse(new TextDecoder().decode(row.value)) as Seal;
 }
 

@@ -3,7 +3,7 @@ import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BackendPosition } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { stateCheck } from "./checks.ts";
+import { stateChecksum } from "./checksums.ts";
 import type { StateRow } from "./schema.ts";
 
 export type State = Omit<StateRow, "row_check">;
@@ -38,7 +38,7 @@ export function values(state: State): number[] {
     state.compacted_revision,
     state.next_seq,
     state.compact_seq,
-    stateCheck(state),
+    stateChecksum(state),
   ];
 }
 
@@ -55,7 +55,7 @@ export function readState(db: SqliteDatabase, file: string): State {
 /** Returns the result of `selectState`, or throws like `readState`. */
 export function verifyState(row: StateRow | null | undefined, file: string): StateRow {
   if (!row) throw new BackendCorruptError(file, "state", "the state row is missing");
-  if (stateCheck(row) !== row.row_check) {
+  if (stateChecksum(row) !== row.row_check) {
     throw new BackendCorruptError(file, "state", "the state row fails its checksum");
   }
   return row;

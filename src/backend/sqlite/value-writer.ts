@@ -12,7 +12,7 @@ import { crc32c } from "../../lib/crc32c.ts";
 import { crc32 } from "../../runtime/crc32.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
-import { valueCheck } from "./checks.ts";
+import { valueChecksum } from "./checksums.ts";
 import { syncDir } from "./connection.ts";
 import { FreeBlocks } from "./free-blocks.ts";
 import type { MetaWriter } from "./meta-writer.ts";
@@ -47,7 +47,7 @@ export const referenceColumns = `head_check, value_check, ${referenceSql} AS ref
 
 /** Returns undefined if the value is in the row or the reference is corrupt. */
 export function intactReference(row: ReferenceRow): ValueReference | undefined {
-  if (row.reference === null || valueCheck(row.reference, row.head_check) !== row.value_check)
+  if (row.reference === null || valueChecksum(row.reference, row.head_check) !== row.value_check)
     return undefined;
   return parseReference(row.reference);
 }
@@ -234,7 +234,7 @@ export class ValueWriter {
       moved += end - source.start;
     }
     const text = formatReference({ ...reference, extents });
-    this.#update.run(text, valueCheck(text, row.head_check), row.seq);
+    this.#update.run(text, valueChecksum(text, row.head_check), row.seq);
     return moved;
   }
 

@@ -1,7 +1,7 @@
 /** Checksum verification, applied to every row before it is used. */
 import type { SqliteValue } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
+import { curRow, headChecksum, leasedChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
 import {
   type CurRow,
   type HeadTableName,
@@ -24,7 +24,7 @@ export function outOfOrder(file: string, table: string, key: SqliteValue): Backe
 
 /** Whether the row passes its checksum and belongs in `table`. */
 export function isCurIntact(row: Omit<CurRow, "key">, key: Uint8Array, table: HeadTableName): boolean {
-  return headCheck(row, curRow, key) === row.head_check && tableOf(row.version) === table;
+  return headChecksum(row, curRow, key) === row.head_check && tableOf(row.version) === table;
 }
 
 export function verifyCur(
@@ -43,7 +43,7 @@ export function verifyCur(
 }
 
 export function isHeadIntact(row: LogHeadRow): boolean {
-  return headCheck(row, row.prev, row.key) === row.head_check;
+  return headChecksum(row, row.prev, row.key) === row.head_check;
 }
 
 export function verifyLogHead(row: LogHeadRow, file: string): void {
@@ -62,19 +62,19 @@ export function verifyValue(
   row: Pick<LogRow, "seq" | "head_check" | "value_check" | "value">,
   file: string,
 ): void {
-  if (valueCheck(row.value, row.head_check) !== row.value_check) {
+  if (valueChecksum(row.value, row.head_check) !== row.value_check) {
     throw new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum");
   }
 }
 
 export function verifyLeased(row: LeasedRow, file: string): void {
-  if (leasedCheck(row.lease, row.key) !== row.row_check) {
+  if (leasedChecksum(row.lease, row.key) !== row.row_check) {
     throw new BackendCorruptError(file, `row of leased, key ${keyName(row.key)}`, "a row fails its checksum");
   }
 }
 
 export function verifyMeta(row: MetaRow, bucket: string, file: string): void {
-  if (metaCheck(bucket, row.key, row.value) !== row.row_check) {
+  if (metaChecksum(bucket, row.key, row.value) !== row.row_check) {
     throw new BackendCorruptError(
       file,
       `row of meta, ${bucket} ${keyName(row.key)}`,

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { valueCheck } from "../../../src/backend/sqlite/checks.ts";
+import { valueChecksum } from "../../../src/backend/sqlite/checksums.ts";
 import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
 import { Cluster, flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
 import type { ClusterMember } from "../../support/cluster/member.ts";
@@ -33,7 +33,7 @@ async function alter(member: ClusterMember, key: string): Promise<void> {
     const value = new TextEncoder().encode("altered");
     db.prepare("UPDATE log SET value = ?, value_check = ? WHERE seq = ?").run(
       value,
-      valueCheck(value, row.head_check),
+      valueChecksum(value, row.head_check),
       row.seq,
     );
   } finally {

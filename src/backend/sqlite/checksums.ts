@@ -29,10 +29,10 @@ const prefixes: Uint8Array[] = [];
 export const curRow = -1;
 
 /** Never equals a stored checksum. Returned when corruption has changed a column's type. */
-export const noCheck = Number.NaN;
+export const noChecksum = Number.NaN;
 
 /** Returns the checksum of a head and key as a signed 32-bit integer, which SQLite stores in four bytes. */
-export function headCheck(
+export function headChecksum(
   row: {
     readonly seq: number;
     readonly main: number;
@@ -47,9 +47,10 @@ export function headCheck(
 ): number {
   const { seq, main, sub, create_rev, version, chain, lease } = row;
   // A null or an empty blob would be coerced to zero below.
-  if (typeof seq !== "number" || typeof main !== "number" || typeof sub !== "number") return noCheck;
-  if (typeof create_rev !== "number" || typeof version !== "number") return noCheck;
-  if (typeof chain !== "number" || typeof prev !== "number" || !(key instanceof Uint8Array)) return noCheck;
+  if (typeof seq !== "number" || typeof main !== "number" || typeof sub !== "number") return noChecksum;
+  if (typeof create_rev !== "number" || typeof version !== "number") return noChecksum;
+  if (typeof chain !== "number" || typeof prev !== "number" || !(key instanceof Uint8Array))
+    return noChecksum;
   numbers[0] = seq;
   numbers[1] = main;
   numbers[2] = sub;
@@ -58,7 +59,7 @@ export function headCheck(
   numbers[5] = chain;
   numbers[6] = prev;
   if (lease === null) scratch.fill(0, leaseOffset, keyOffset);
-  else if (!(lease instanceof Uint8Array) || lease.length !== 8) return noCheck;
+  else if (!(lease instanceof Uint8Array) || lease.length !== 8) return noChecksum;
   else for (let i = 0; i < 8; i++) scratch[leaseOffset + i] = lease[i]!;
   const { length } = key;
   if (length > keyLengthMax) return crc32(key, crc32(scratchPrefix(0))) | 0;
@@ -72,10 +73,10 @@ function scratchPrefix(keyLength: number): Uint8Array {
 }
 
 /** Returns the checksum of a value or a reference, seeded with the checksum of its head. */
-export function valueCheck(value: Uint8Array | string, head: number): number {
+export function valueChecksum(value: Uint8Array | string, head: number): number {
   // A different seed, because one flipped bit turns a BLOB into a TEXT with the same bytes.
   if (typeof value === "string") return crc32(value, ~head >>> 0) | 0;
-  if (!(value instanceof Uint8Array)) return noCheck;
+  if (!(value instanceof Uint8Array)) return noChecksum;
   return crc32(value, head >>> 0) | 0;
 }
 
@@ -83,19 +84,19 @@ export function valueCheck(value: Uint8Array | string, head: number): number {
  * Returns the checksum of a `leased` row. The lease must be eight bytes long, so that a shifted boundary
  * between lease and key is detected.
  */
-export function leasedCheck(lease: Uint8Array, key: Uint8Array): number {
-  if (!(lease instanceof Uint8Array) || lease.length !== 8 || !(key instanceof Uint8Array)) return noCheck;
+export function leasedChecksum(lease: Uint8Array, key: Uint8Array): number {
+  if (!(lease instanceof Uint8Array) || lease.length !== 8 || !(key instanceof Uint8Array)) return noChecksum;
   return crc32(key, crc32(lease)) | 0;
 }
 
-export function metaCheck(bucket: string, key: Uint8Array, value: Uint8Array): number {
-  if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noCheck;
+export function metaChecksum(bucket: string, key: Uint8Array, value: Uint8Array): number {
+  if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noChecksum;
   // Include the key length, so that a shifted boundary between key and value is detected.
   const head = encodeUtf8(`${bucket}\0${key.length}\0`);
   return crc32(value, crc32(key, crc32(head))) | 0;
 }
 
-export function stateCheck(row: Omit<StateRow, "row_check">): number {
+export function stateChecksum(row: Omit<StateRow, "row_check">): number {
   const {
     revision,
     applied_index,
@@ -114,6 +115,6 @@ export function stateCheck(row: Omit<StateRow, "row_check">): number {
     next_seq,
     compact_seq,
   ];
-  if (!all.every((value) => typeof value === "number")) return noCheck;
+  if (!all.every((value) => typeof value === "number")) return noChecksum;
   return crc32(new Uint8Array(new Float64Array(all).buffer)) | 0;
 }
