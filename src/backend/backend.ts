@@ -8,7 +8,7 @@
  *
  * A generation becomes readable at any time between the call to `write` and the resolution of its promise,
  * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
- * `latestHead` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
+ * `latestMetadata` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
  * being flushed.
  *
  * Reads are correct at or above the latest `compactRevision` written. Below it, versions may be missing.
@@ -26,7 +26,7 @@ import type { BackendCorruptError } from "./errors.ts";
 export type BinaryKey = string;
 
 /** The metadata of one version of a key. */
-export interface VersionHead {
+export interface KeyMetadata {
   readonly key: BinaryKey;
   /** The revision of the writing transaction; `sub` is the index of the change within it. */
   readonly modRevision: Revision;
@@ -38,7 +38,7 @@ export interface VersionHead {
   readonly lease: LeaseId;
 }
 
-export interface Version extends VersionHead {
+export interface Version extends KeyMetadata {
   readonly value: Uint8Array;
   /** An opaque reference to the key's previous version, for `Backend.versionAt`. Only `history` may set it. */
   readonly link?: number | undefined;
@@ -75,15 +75,15 @@ export interface BackendSizes {
 export type HistoryContent = "values" | "digests" | "sizes";
 
 /** A version with byte lengths instead of its key and value. */
-export interface VersionSize extends Omit<VersionHead, "key"> {
+export interface VersionSize extends Omit<KeyMetadata, "key"> {
   readonly keyBytes: number;
   readonly valueBytes: number;
 }
 
 export function sizeOfVersion(version: Version): VersionSize {
   const { modRevision, sub, createRevision, lease, key, value } = version;
-  const head = { modRevision, sub, createRevision, version: version.version, lease };
-  return { ...head, keyBytes: key.length, valueBytes: value.length };
+  const metadata = { modRevision, sub, createRevision, version: version.version, lease };
+  return { ...metadata, keyBytes: key.length, valueBytes: value.length };
 }
 
 /** The key range [from, to). An undefined `to` means no upper bound. */
@@ -194,7 +194,7 @@ export interface CompactionProgress {
   readonly removed: number;
 }
 
-/** A version whose head is intact and whose value is corrupt. `value` is empty. */
+/** A version whose metadata is intact and whose value is corrupt. `value` is empty. */
 export interface CorruptVersion extends Version {
   readonly corruption: BackendCorruptError;
 }
@@ -249,7 +249,7 @@ export interface Backend {
    */
   versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined;
   /** Returns the latest version without its value. Every put of an existing key needs this read. */
-  latestHead(key: BinaryKey): VersionHead | undefined;
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined;
   /**
    * Returns the keys that are live at `atRevision`, in key order. Fewer than `limit` rows means that the span
    * is exhausted. Neither deleted keys skipped nor bytes read are bounded: use `scanPart` for spans of

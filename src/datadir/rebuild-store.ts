@@ -1,5 +1,5 @@
 /** Builds an intact database for a single member from its WAL and from what is left of its corrupt database. */
-import type { Backend, MetaChange, Version, VersionHead } from "../backend/backend.ts";
+import type { Backend, KeyMetadata, MetaChange, Version } from "../backend/backend.ts";
 import { BackendCorruptError } from "../backend/errors.ts";
 import type { Salvage, Salvaged } from "../backend/sqlite/salvage.ts";
 import { sealBucket } from "../backend/sqlite/seal.ts";
@@ -45,7 +45,7 @@ export interface RebuildSource {
 /** What a rebuild could not preserve. */
 export interface Losses {
   /** Keys that were deleted because their latest value is lost. */
-  readonly keys: readonly VersionHead[];
+  readonly keys: readonly KeyMetadata[];
   /** Rows whose keys are unknown. */
   readonly unidentifiedRows: readonly string[];
   /** Writes in the WAL that needed a lost value. They may have been acknowledged. */
@@ -81,7 +81,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
   const revisionMax = target.position.revision + entries.length;
   const writes = await replay(withoutPlaceholders(target, salvaged.placeholders), source);
   const keys = salvaged.placeholders.filter(
-    (version) => idOf(target.latestHead(version.key)) === idOf(version),
+    (version) => idOf(target.latestMetadata(version.key)) === idOf(version),
   );
   const position = { ...target.position, appliedIndex: index, appliedTerm: term };
   // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.
@@ -130,7 +130,7 @@ function forEachPut(files: WalFiles, onPut: (request: PutRequest) => void): Prom
   });
 }
 
-const idOf = (head: VersionHead | undefined): string => `${head?.modRevision}.${head?.sub}`;
+const idOf = (metadata: KeyMetadata | undefined): string => `${metadata?.modRevision}.${metadata?.sub}`;
 
 /** A view of `backend` in which reading a placeholder's value fails, as it did in the corrupt database. */
 function withoutPlaceholders(backend: Backend, placeholders: readonly Version[]): Backend {

@@ -213,7 +213,7 @@ describe("the overlay over the backend", () => {
       put("a");
       flush();
       const store = new MvccStore({ backend, leases: { has: () => false } });
-      backend.latestHead = () => {
+      backend.latestMetadata = () => {
         throw new Error("the disk cannot be read");
       };
       assert.throws(() => attempt(store, next()), /cannot be read/);
@@ -297,19 +297,19 @@ describe("the overlay over the backend", () => {
     flush();
     put("c", "1");
     put("d", "1");
-    assert.equal(backend.reads.latestHead, 0);
+    assert.equal(backend.reads.latestMetadata, 0);
     put("b", "2");
     put("a", "1");
-    assert.equal(backend.reads.latestHead, 2);
+    assert.equal(backend.reads.latestMetadata, 2);
     flush();
     put("d", "2");
-    assert.equal(backend.reads.latestHead, 3);
+    assert.equal(backend.reads.latestMetadata, 3);
     assert.equal(store.get(bytes("d"))!.version, 2);
     remove("d");
     flush();
     const reopened = new MvccStore({ backend, leases: { has: () => false } });
     reopened.applyPut(putRequest("d"), 100 as RaftIndex, term);
-    assert.equal(backend.reads.latestHead, 3, "a deleted key does not count as the last key");
+    assert.equal(backend.reads.latestMetadata, 3, "a deleted key does not count as the last key");
     assert.equal(reopened.get(bytes("d"))!.version, 1);
     reopened.applyPut(putRequest("c"), 101 as RaftIndex, term);
     assert.equal(reopened.get(bytes("c"))!.version, 2);

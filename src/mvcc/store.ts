@@ -258,7 +258,7 @@ export class MvccStore implements KeyValueStore {
     for (let i = 0; i < keys.length; i++) {
       // Verify the key's row now, so that corruption fails this entry instead of the write of the entire
       // generation.
-      layers.headWritten(keys[i]!);
+      layers.metadataWritten(keys[i]!);
       layers.remove(keys[i]!, fromBinaryKey(keys[i]!));
       if (i % 256 === 255) yield;
     }

@@ -14,12 +14,12 @@ import type {
   CompactionPace,
   CompactionProgress,
   Generation,
+  KeyMetadata,
   KeySpan,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
   Version,
-  VersionHead,
   VersionSize,
 } from "../backend.ts";
 import { sizeOfVersion } from "../backend.ts";
@@ -81,7 +81,7 @@ export class MemoryBackend implements Backend {
     return versions && latestAt(versions, atRevision);
   }
 
-  latestHead(key: BinaryKey): VersionHead | undefined {
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
     this.#throwIfClosed();
     return this.#keys.get(key)?.at(-1);
   }

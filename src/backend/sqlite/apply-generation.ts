@@ -1,16 +1,16 @@
 /**
  * Writes one generation inside the caller's transaction.
  *
- * Rows are appended to `log` in order. The head is updated once per key, in key order: adjacent keys share
+ * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys share
  * pages, which keeps scattered writes cheap.
  */
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { headChecksum, leasedChecksum, valueChecksum } from "./checksums.ts";
+import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
-import { HeadWriter, inconsistentVersion, type StoredHead } from "./head-tables.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
+import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { isMilestone, tableOf } from "./schema.ts";
@@ -27,7 +27,7 @@ export class GenerationWriter {
   /** Set during an import. */
   #import: ImportWriter | undefined;
   readonly #insertLog: SqliteStatement;
-  readonly #heads: HeadWriter;
+  readonly #keyTables: KeyTableWriter;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
@@ -46,7 +46,7 @@ export class GenerationWriter {
     this.#db = db;
     this.#file = file;
     this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
-    this.#heads = new HeadWriter(db, file);
+    this.#keyTables = new KeyTableWriter(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
@@ -63,7 +63,7 @@ export class GenerationWriter {
     const { rowCount } = generation;
     checkOrder(generation, state);
     this.#values.reserve(generation.largeValueBlocks);
-    // Buffering heads during an import is only correct if the table started empty.
+    // Buffering metadata during an import is only correct if the table started empty.
     if (generation.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
@@ -97,20 +97,25 @@ export class GenerationWriter {
     }
   }
 
-  #importRows(heads: ImportWriter, generation: GenerationReader, firstSeq: number, pause: () => void): void {
+  #importRows(
+    importer: ImportWriter,
+    generation: GenerationReader,
+    firstSeq: number,
+    pause: () => void,
+  ): void {
     assert(generation.isImport, "sqlite: regular write during an unfinished import");
     for (let row = 0; row < generation.rowCount; row++) {
-      if (heads.isFull) heads.flush(pause);
+      if (importer.isFull) importer.flush(pause);
       const seq = firstSeq + row;
-      this.#appendLog(generation, row, seq, heads.add(generation, row, seq));
+      this.#appendLog(generation, row, seq, importer.add(generation, row, seq));
     }
     if (generation.importContinues) return;
-    heads.end(pause);
+    importer.end(pause);
     this.#import = undefined;
   }
 
   /**
-   * Links the new versions of one key to each other and to the stored version, and stores its head.
+   * Links the new versions of one key to each other and to the stored version, and stores its metadata.
    */
   #applyKey(work: Work, text: string, lastRow: number): void {
     const { generation, before, firstSeq, prev, chain } = work;
@@ -129,13 +134,13 @@ export class GenerationWriter {
       if (isMilestone(position)) this.#insertMilestone.run(key, previousSeq);
       position++;
     }
-    const head = headOf(generation, lastRow, firstSeq + lastRow, position - 1);
+    const metadata = metadataOf(generation, lastRow, firstSeq + lastRow, position - 1);
     const storedIn = previous && tableOf(previous.version);
-    // Storing a live head fails if the key is live already, but storing a tombstone would not.
-    if (head.version === 0 && storedIn !== "cur" && this.#heads.cur.get(key))
+    // Storing a live key fails if the key is live already, but storing a tombstone would not.
+    if (metadata.version === 0 && storedIn !== "cur" && this.#keyTables.cur.get(key))
       throw inconsistentVersion(this.#file, key);
-    this.#heads.store(key, head, storedIn);
-    if (storedIn !== tableOf(head.version)) this.#keys.add(key);
+    this.#keyTables.store(key, metadata, storedIn);
+    if (storedIn !== tableOf(metadata.version)) this.#keys.add(key);
     this.#moveLease(key, previous?.lease ?? null, generation.lease(lastRow));
   }
 
@@ -152,10 +157,10 @@ export class GenerationWriter {
     if (to !== null) this.#insertLeased.run(to, key, leasedChecksum(to, key));
   }
 
-  /** Reads and verifies the key's stored head. `creates` states that the key is not live. */
-  #stored(work: Work, text: string, key: Uint8Array, creates: boolean): StoredHead | undefined {
+  /** Reads and verifies the key's stored metadata. `creates` states that the key is not live. */
+  #stored(work: Work, text: string, key: Uint8Array, creates: boolean): StoredMetadata | undefined {
     const { isImport } = work.generation;
-    const { cur, tombstone } = this.#heads;
+    const { cur, tombstone } = this.#keyTables;
     if (isImport || !creates) {
       const row = cur.get(key);
       if (row !== undefined) return row;
@@ -177,9 +182,9 @@ export class GenerationWriter {
     const key = generation.key(row);
     const bytes = generation.value(row);
     const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
-    const head = headOf(generation, row, seq, chain);
-    const { main, sub, create_rev, version, lease } = head;
-    const checksum = headChecksum(head, prev, key);
+    const metadata = metadataOf(generation, row, seq, chain);
+    const { main, sub, create_rev, version, lease } = metadata;
+    const checksum = metadataChecksum(metadata, prev, key);
     const storedValueChecksum = valueChecksum(value, checksum);
     this.#insertLog.run(
       seq,
@@ -212,7 +217,7 @@ interface Work {
   nextTombstone: string | null;
 }
 
-function headOf(generation: GenerationReader, row: number, seq: number, chain: number) {
+function metadataOf(generation: GenerationReader, row: number, seq: number, chain: number) {
   return {
     seq,
     main: generation.main(row),

@@ -47,7 +47,7 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
   },
   {
     sql: "UPDATE log SET prev = prev - 1 WHERE seq = (SELECT max(seq) FROM log WHERE prev > 1)",
-    finds: /the head fails/,
+    finds: /the metadata fails/,
   },
   {
     sql: "UPDATE cur SET seq = seq - 1 WHERE key = (SELECT min(key) FROM cur)",

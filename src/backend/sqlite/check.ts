@@ -11,7 +11,7 @@ import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError } from "../errors.ts";
 import { ValueFileCheck } from "./check-values.ts";
-import { curRow, headChecksum, leasedChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
+import { curRow, leasedChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { isCorrupt, toBackendError } from "./failures.ts";
@@ -21,11 +21,11 @@ import type { WorkerStart } from "./protocol.ts";
 import {
   type CurRow,
   fileName,
-  type HeadTableName,
   headTableNames,
   isMilestone,
+  type KeyTableName,
   type LeasedRow,
-  type LogHeadRow,
+  type LogMetadataRow,
   type LogRow,
   type MetaRow,
   tableOf,
@@ -164,7 +164,7 @@ class StoreCheck {
   readonly #values: ValueFileCheck;
   readonly #problems: string[];
   readonly #onProgress: OnCheckProgress;
-  readonly #logHead: SqliteStatement<LogHeadRow>;
+  readonly #logMetadata: SqliteStatement<LogMetadataRow>;
   readonly #milestone: SqliteStatement<{ seq: number }>;
   state: State | undefined;
   readonly meta = new Map<string, Map<BinaryKey, Uint8Array>>();
@@ -182,7 +182,7 @@ class StoreCheck {
   #leased = 0;
   #corruptValues = 0;
   /** Rows with a corrupt key or link. They also break the checks between tables. */
-  #corruptHeads = 0;
+  #corruptMetadataRows = 0;
   #hasCorruptPages = false;
 
   constructor(
@@ -198,7 +198,7 @@ class StoreCheck {
     this.#problems = problems;
     this.#onProgress = onProgress;
     verify(db, file);
-    this.#logHead =
+    this.#logMetadata =
       db.prepare(`SELECT seq, main, sub, create_rev, version, lease, prev, chain, head_check, key
       FROM log WHERE seq = +?`);
     this.#milestone = db.prepare("SELECT seq FROM milestone WHERE key = +? AND seq = +?");
@@ -206,7 +206,7 @@ class StoreCheck {
 
   get hasOnlyCorruptRows(): boolean {
     if (this.#hasCorruptPages) return false;
-    return this.#corruptHeads > 0 || this.#corruptValues === this.#problems.length;
+    return this.#corruptMetadataRows > 0 || this.#corruptValues === this.#problems.length;
   }
 
   run(): void {
@@ -216,7 +216,7 @@ class StoreCheck {
     this.state = state;
     this.#checkState(state);
     this.#checkLog(state);
-    for (const table of headTableNames) this.#checkHeads(table, state);
+    for (const table of headTableNames) this.#checkKeyTable(table, state);
     this.#checkDisjoint();
     this.#checkMilestones();
     this.#checkLeased();
@@ -232,8 +232,8 @@ class StoreCheck {
     for (const problem of sealProblems(this.#db, this.#file, state)) this.#report(problem);
   }
 
-  #corruptHead(problem: string): void {
-    this.#corruptHeads++;
+  #corruptMetadata(problem: string): void {
+    this.#corruptMetadataRows++;
     this.#report(problem);
   }
 
@@ -284,8 +284,8 @@ class StoreCheck {
 
   #checkLogRow(row: LogRow, state: State, before: LogRow | undefined): void {
     const name = `log row ${row.seq}`;
-    if (headChecksum(row, row.prev, row.key) !== row.head_check)
-      this.#corruptHead(`${name}: the head fails its checksum`);
+    if (metadataChecksum(row, row.prev, row.key) !== row.head_check)
+      this.#corruptMetadata(`${name}: the metadata fails its checksum`);
     if (valueChecksum(row.value, row.head_check) !== row.value_check) {
       this.#corruptValues++;
       this.#report(`${name}: the value fails its checksum`);
@@ -322,7 +322,7 @@ class StoreCheck {
     if (wasVisited && row.version === 0)
       this.#report(`${name}: a tombstone that compaction should have removed`);
     if (row.prev === 0) return;
-    const previous = this.#logHead.get(row.prev);
+    const previous = this.#logMetadata.get(row.prev);
     if (!previous) {
       if (row.prev >= firstKept) this.#report(`${name}: its previous version, row ${row.prev}, is missing`);
       return;
@@ -335,20 +335,20 @@ class StoreCheck {
     if (previous.chain !== row.chain - 1) this.#report(`${name}: its chain number is not consecutive`);
   }
 
-  #checkHeads(table: HeadTableName, state: State): void {
+  #checkKeyTable(table: KeyTableName, state: State): void {
     for (const row of this.#db.prepare<CurRow>(`SELECT * FROM ${table} ORDER BY key`).iterate()) {
       // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `${table} ${keyName(row.key)}`;
-      if (headChecksum(row, curRow, row.key) !== row.head_check)
-        this.#corruptHead(`${name}: fails its checksum`);
+      if (metadataChecksum(row, curRow, row.key) !== row.head_check)
+        this.#corruptMetadata(`${name}: fails its checksum`);
       else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
-      const version = this.#logHead.get(row.seq);
+      const version = this.#logMetadata.get(row.seq);
       if (!version) this.#report(`${name}: points to log row ${row.seq}, which is missing`);
-      else if (!sameHead(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
+      else if (!sameMetadata(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
     }
   }
 
@@ -371,7 +371,7 @@ class StoreCheck {
       stored++;
       const name = `leased ${keyName(row.key)}`;
       if (leasedChecksum(row.lease, row.key) !== row.row_check)
-        this.#corruptHead(`${name}: fails its checksum`);
+        this.#corruptMetadata(`${name}: fails its checksum`);
       const lease = find.get(row.key)?.lease;
       if (!lease || Buffer.compare(lease, row.lease) !== 0)
         this.#report(`${name}: the lease differs from the key's lease`);
@@ -381,7 +381,7 @@ class StoreCheck {
 
   #checkMeta(): void {
     for (const row of this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").iterate()) {
-      if (metaChecksum(row.bucket, row.key, row.value) !== row.row_check) {
+      if (metaRowChecksum(row.bucket, row.key, row.value) !== row.row_check) {
         this.#report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
         continue;
       }
@@ -392,7 +392,7 @@ class StoreCheck {
   }
 }
 
-function sameHead(a: CurRow, b: LogHeadRow): boolean {
+function sameMetadata(a: CurRow, b: LogMetadataRow): boolean {
   const sameLease =
     a.lease === null ? b.lease === null : b.lease !== null && Buffer.compare(a.lease, b.lease) === 0;
   const sameNumbers =

@@ -2,8 +2,8 @@
  * Row checksums. SQLite does not detect bit flips, so every row carries a CRC-32 of its columns and key.
  * zlib's CRC-32 is native on every runtime (0.05 to 0.2 us per row); CRC-32C is not.
  *
- * A `log` row has two checksums: one for the head and key, and one for the value, seeded with the first.
- * Heads can therefore be verified without values, and a value is bound to its head.
+ * A `log` row has two checksums: one for the metadata and key, and one for the value, seeded with the first.
+ * Metadata can therefore be verified without values, and a value is bound to its metadata.
  */
 import { endianness } from "node:os";
 import { assert } from "../../lib/assert.ts";
@@ -31,8 +31,8 @@ export const curRow = -1;
 /** Never equals a stored checksum. Returned when corruption has changed a column's type. */
 export const noChecksum = Number.NaN;
 
-/** Returns the checksum of a head and key as a signed 32-bit integer, which SQLite stores in four bytes. */
-export function headChecksum(
+/** Returns the checksum of a key and its metadata as a signed 32-bit integer, which SQLite stores in four bytes. */
+export function metadataChecksum(
   row: {
     readonly seq: number;
     readonly main: number;
@@ -72,12 +72,12 @@ function scratchPrefix(keyLength: number): Uint8Array {
   return prefixes[keyLength]!;
 }
 
-/** Returns the checksum of a value or a reference, seeded with the checksum of its head. */
-export function valueChecksum(value: Uint8Array | string, head: number): number {
+/** Returns the checksum of a value or a reference, seeded with the checksum of its metadata. */
+export function valueChecksum(value: Uint8Array | string, seed: number): number {
   // A different seed, because one flipped bit turns a BLOB into a TEXT with the same bytes.
-  if (typeof value === "string") return crc32(value, ~head >>> 0) | 0;
+  if (typeof value === "string") return crc32(value, ~seed >>> 0) | 0;
   if (!(value instanceof Uint8Array)) return noChecksum;
-  return crc32(value, head >>> 0) | 0;
+  return crc32(value, seed >>> 0) | 0;
 }
 
 /**
@@ -89,11 +89,11 @@ export function leasedChecksum(lease: Uint8Array, key: Uint8Array): number {
   return crc32(key, crc32(lease)) | 0;
 }
 
-export function metaChecksum(bucket: string, key: Uint8Array, value: Uint8Array): number {
+export function metaRowChecksum(bucket: string, key: Uint8Array, value: Uint8Array): number {
   if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noChecksum;
   // Include the key length, so that a shifted boundary between key and value is detected.
-  const head = encodeUtf8(`${bucket}\0${key.length}\0`);
-  return crc32(value, crc32(key, crc32(head))) | 0;
+  const prefix = encodeUtf8(`${bucket}\0${key.length}\0`);
+  return crc32(value, crc32(key, crc32(prefix))) | 0;
 }
 
 export function stateChecksum(row: Omit<StateRow, "row_check">): number {

@@ -13,10 +13,10 @@
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { isMilestone, type LogHeadRow } from "./schema.ts";
+import { isMilestone, type LogMetadataRow } from "./schema.ts";
 import type { State } from "./state.ts";
 import { type ReferenceRow, referenceColumns, type ValueWriter } from "./value-writer.ts";
-import { isHeadIntact, verifyLogHead } from "./verify-row.ts";
+import { isMetadataIntact, verifyLogMetadata } from "./verify-row.ts";
 
 /** Rows processed between clock checks. */
 const rowsPerBatch = 200;
@@ -62,8 +62,8 @@ export class Compactor {
   readonly #file: string;
   readonly #values: ValueWriter;
   #round: Round | undefined;
-  readonly #next: SqliteStatement<LogHeadRow>;
-  readonly #head: SqliteStatement<LogHeadRow & ReferenceRow>;
+  readonly #next: SqliteStatement<LogMetadataRow>;
+  readonly #metadata: SqliteStatement<LogMetadataRow & ReferenceRow>;
   readonly #deleteLog: SqliteStatement;
   readonly #deleteTombstone: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
@@ -76,7 +76,7 @@ export class Compactor {
     this.#file = file;
     const columns = "seq, main, sub, create_rev, version, lease, prev, chain, key";
     this.#next = db.prepare(`SELECT ${columns}, head_check FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
-    this.#head = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
+    this.#metadata = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
     this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
     this.#deleteTombstone = db.prepare("DELETE FROM tombstone WHERE key = +? AND seq = +?");
     this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
@@ -124,7 +124,7 @@ export class Compactor {
     // SQLite does not know that `main` increases with `seq`, so the loop stops at the first newer row itself.
     for (const row of this.#next.iterate(round.at, rowsPerBatch)) {
       if (row.main > revision) break;
-      verifyLogHead(row, this.#file);
+      verifyLogMetadata(row, this.#file);
       scanned++;
       round.at = row.seq;
       if (row.chain > 0) obsolete.push(row.prev);
@@ -144,12 +144,12 @@ export class Compactor {
     round.done += seqs.length;
     let removed = 0;
     for (const seq of seqs) {
-      const row = this.#head.get(seq);
+      const row = this.#metadata.get(seq);
       if (!row) continue;
       this.#deleteLog.run(seq);
       this.#values.free(row);
       removed++;
-      if (!isHeadIntact(row)) {
+      if (!isMetadataIntact(row)) {
         // Corruption in an obsolete version is harmless, but its key cannot be trusted.
         this.#deleteTombstoneOf.run(seq);
         this.#deleteMilestoneOf.run(seq);

@@ -7,7 +7,7 @@ import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, KeySpan } from "../backend.ts";
 import type { DeletedReader } from "./deleted.ts";
-import { curColumns } from "./head-tables.ts";
+import { curColumns } from "./key-tables.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";

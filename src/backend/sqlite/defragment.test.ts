@@ -120,7 +120,7 @@ it("does not move a corrupt key to where reads would miss it", async () => {
   writeFileSync(store.file, bytes);
   store = await openLocally(dir);
   await assert.rejects(store.defragment(), /row of cur, key "key 2501"/);
-  assert.throws(() => store.latestHead("key 1500"), BackendCorruptError);
+  assert.throws(() => store.latestMetadata("key 1500"), BackendCorruptError);
   await store.close();
 });
 

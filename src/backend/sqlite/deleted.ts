@@ -8,7 +8,7 @@
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../runtime/sqlite.ts";
 import { type BinaryKey, type Generation, type KeySpan, spanAfter } from "../backend.ts";
-import { curColumns, HeadTable, justAbove } from "./head-tables.ts";
+import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { lastSub, type PastReader, pastVisitsMax } from "./past.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";
@@ -58,7 +58,7 @@ export class DeletedReader {
   readonly #file: string;
   readonly #transaction: ReadTransaction;
   readonly #past: PastReader;
-  readonly #table: HeadTable;
+  readonly #table: KeyTable;
   readonly #walks = new Map<string, WalkStatements>();
   /** All deletions after `#recentAfter` up to `#recordedRevision`, oldest first. */
   readonly #recent: Deletion[] = [];
@@ -77,7 +77,7 @@ export class DeletedReader {
     this.#file = file;
     this.#transaction = transaction;
     this.#past = past;
-    this.#table = new HeadTable(db, file, "tombstone");
+    this.#table = new KeyTable(db, file, "tombstone");
     this.#recentAfter = revision;
     this.#recordedRevision = revision;
   }

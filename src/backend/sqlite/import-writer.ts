@@ -1,7 +1,7 @@
 /**
  * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
  * order, so updating `cur` per generation would rewrite pages across the whole table. Instead, the latest
- * heads are buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
+ * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
  * the import completes.
  *
  * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
@@ -12,12 +12,12 @@ import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leasedChecksum } from "./checksums.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
-import { HeadWriter } from "./head-tables.ts";
 import { KeyFilter } from "./key-filter.ts";
-import { type HeadTableName, isMilestone, tableOf } from "./schema.ts";
+import { KeyTableWriter } from "./key-tables.ts";
+import { isMilestone, type KeyTableName, tableOf } from "./schema.ts";
 import { keyName } from "./verify-row.ts";
 
-/** Maximum number of buffered heads. */
+/** Maximum number of keys with buffered metadata. */
 export const defaultKeysMax = 2 ** 18;
 /** Maximum total size of the buffered keys. */
 const keyBytesMax = 32 * 1024 * 1024;
@@ -25,8 +25,8 @@ const keyBytesMax = 32 * 1024 * 1024;
 const milestonesMax = 2 ** 17;
 /** Size of the Bloom filter; sufficient for 10,000,000 keys. */
 const filterBytes = 16 * 1024 * 1024;
-/** Heads written between pauses. */
-const headsPerPause = 16_384;
+/** Keys written between pauses. */
+const keysPerPause = 16_384;
 
 const columns = 6;
 const [mainAt, createAt, versionAt, subAt, seqAt, chainAt] = [0, 1, 2, 3, 4, 5] as const;
@@ -42,19 +42,19 @@ const noLink: Link = { prev: 0, chain: 0 };
 export class ImportWriter {
   readonly #file: string;
   readonly #keysMax: number;
-  readonly #heads: HeadWriter;
+  readonly #keyTables: KeyTableWriter;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
-  /** Maps each key to the row of `#numbers` that holds its latest head. */
+  /** Maps each key to the row of `#numbers` that holds its latest metadata. */
   readonly #slots = new Map<string, number>();
   readonly #numbers: Float64Array;
-  /** The lease of each head that has one, by slot. */
+  /** The lease of each key that has one, by slot. */
   readonly #leases = new Map<number, Uint8Array>();
-  /** The leases of heads in `cur` that are about to be replaced, by slot. */
+  /** The leases of rows in `cur` that are about to be replaced, by slot. */
   readonly #replaced = new Map<number, Uint8Array>();
-  /** The table that has an earlier head of the key, by slot. */
-  #storedIn: (HeadTableName | undefined)[] = [];
+  /** The table that has earlier metadata of the key, by slot. */
+  #storedIn: (KeyTableName | undefined)[] = [];
   #milestones: { readonly key: string; readonly seq: number }[] = [];
   #keyBytes = 0;
   /** Bloom filter of the keys in `cur`; undefined until the first flush. */
@@ -64,7 +64,7 @@ export class ImportWriter {
     this.#keysMax = keysMax;
     this.#numbers = new Float64Array(keysMax * columns);
     this.#file = file;
-    this.#heads = new HeadWriter(db, file);
+    this.#keyTables = new KeyTableWriter(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
@@ -76,7 +76,7 @@ export class ImportWriter {
     return isLong || this.#slots.size >= this.#keysMax;
   }
 
-  /** Buffers the head of the version stored at `seq` and returns its link to the previous version. */
+  /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
   add(generation: GenerationReader, row: number, seq: number): Link {
     const key = generation.keyText(row);
     let slot = this.#slots.get(key);
@@ -106,7 +106,7 @@ export class ImportWriter {
     return link;
   }
 
-  /** Writes all buffered heads to `cur`, calling `pause` periodically. */
+  /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
   flush(pause: () => void): void {
     this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
     this.#write(pause, this.#known);
@@ -118,14 +118,14 @@ export class ImportWriter {
   }
 
   #write(pause: () => void, known: KeyFilter | undefined): void {
-    let left = headsPerPause;
+    let left = keysPerPause;
     for (const text of [...this.#slots.keys()].sort()) {
       const key = Buffer.from(text, "latin1");
-      this.#writeHead(key, this.#slots.get(text)!);
+      this.#writeMetadata(key, this.#slots.get(text)!);
       known?.add(key);
       if (--left > 0) continue;
       pause();
-      left = headsPerPause;
+      left = keysPerPause;
     }
     this.#milestones.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.seq - b.seq));
     for (const { key, seq } of this.#milestones) this.#insertMilestone.run(Buffer.from(key, "latin1"), seq);
@@ -139,18 +139,20 @@ export class ImportWriter {
 
   /** Looks up the link for a key that is not buffered. */
   #stored(known: KeyFilter, key: Uint8Array, slot: number): Link {
-    const row = known.mayHave(key) ? (this.#heads.cur.get(key) ?? this.#heads.tombstone.get(key)) : undefined;
+    const row = known.mayHave(key)
+      ? (this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key))
+      : undefined;
     if (!row) return noLink;
     this.#storedIn[slot] = tableOf(row.version);
     if (row.lease !== null) this.#replaced.set(slot, row.lease);
     return { prev: row.seq, chain: row.chain + 1 };
   }
 
-  #writeHead(key: Uint8Array, slot: number): void {
+  #writeMetadata(key: Uint8Array, slot: number): void {
     const at = slot * columns;
     const numbers = this.#numbers;
     const lease = this.#leases.get(slot) ?? null;
-    const head = {
+    const metadata = {
       version: numbers[at + versionAt]!,
       main: numbers[at + mainAt]!,
       sub: numbers[at + subAt]!,
@@ -159,7 +161,7 @@ export class ImportWriter {
       seq: numbers[at + seqAt]!,
       chain: numbers[at + chainAt]!,
     };
-    this.#heads.store(key, head, this.#storedIn[slot]);
+    this.#keyTables.store(key, metadata, this.#storedIn[slot]);
     const replaced = this.#replaced.get(slot);
     if (replaced !== undefined && Number(this.#deleteLeased.run(replaced, key).changes) !== 1) {
       throw new BackendCorruptError(

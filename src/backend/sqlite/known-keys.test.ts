@@ -33,13 +33,13 @@ it("the key filter has no false negatives", {
   const check = () => {
     const { revision } = store.position;
     for (const key of keys) {
-      const isLive = (store.latestHead(key)?.version ?? 0) > 0;
+      const isLive = (store.latestMetadata(key)?.version ?? 0) > 0;
       assert.equal(isLive, builder.isLive(key), `${key} (seed ${seed})`);
       assert.equal(store.versionAt(key, revision)?.value.length ?? 0, isLive ? key.length : 0);
     }
   };
   await write(1_000);
-  for (let i = 0; i < 5_000; i++) assert.equal(store.latestHead(`other ${i}`), undefined);
+  for (let i = 0; i < 5_000; i++) assert.equal(store.latestMetadata(`other ${i}`), undefined);
   // Keep writing while the filter is being built.
   for (let i = 0; i < 10; i++) {
     await write(100);
@@ -67,11 +67,11 @@ it("no key is missed while the filter is rebuilt for a growing file", { timeout:
     for (let i = first; i < created; i++) builder.put(`key ${i}`, "value");
     await store.write(builder.generation());
     for (let i = first; i < created; i++) {
-      assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
+      assert.equal(store.latestMetadata(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
     }
   }
   for (let i = 0; i < created; i++)
-    assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
+    assert.equal(store.latestMetadata(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
   await Promise.all(background);
   await store.close();
 });

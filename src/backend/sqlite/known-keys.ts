@@ -8,7 +8,7 @@
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { KeyFilter } from "./key-filter.ts";
-import type { CurRow, HeadTableName } from "./schema.ts";
+import type { CurRow, KeyTableName } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
 
 /** Keys read between clock checks. */
@@ -17,15 +17,15 @@ const batchKeys = 200;
 /** Fills the filter in the writer thread. */
 export class KeyCollector {
   readonly #file: string;
-  readonly #next: Readonly<Record<HeadTableName, SqliteStatement<CurRow>>>;
+  readonly #next: Readonly<Record<KeyTableName, SqliteStatement<CurRow>>>;
   #filter: KeyFilter | undefined;
   /** The table being scanned, and the last key scanned in it. */
-  #table: HeadTableName = "cur";
+  #table: KeyTableName = "cur";
   #after: Uint8Array = new Uint8Array(0);
 
   constructor(db: SqliteDatabase, file: string) {
     this.#file = file;
-    const next = (table: HeadTableName) =>
+    const next = (table: KeyTableName) =>
       db.prepare<CurRow>(`SELECT * FROM ${table} WHERE key > +? ORDER BY key LIMIT +?`);
     this.#next = { cur: next("cur"), tombstone: next("tombstone") };
   }

@@ -12,15 +12,15 @@ import type {
   VersionSize,
 } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { leaseBytes, leaseOf, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
+import { leaseBytes, leaseOf, versionFrom } from "./key-metadata.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";
-import type { LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
+import type { LeasedRow, LogMetadataRow, LogRow, MetaRow } from "./schema.ts";
 import { parseReference, type ValueReader, valueBytesSql } from "./value-file.ts";
-import { outOfOrder, verifyLeased, verifyLogHead, verifyMeta, verifyValue } from "./verify-row.ts";
+import { outOfOrder, verifyLeased, verifyLogMetadata, verifyMeta, verifyValue } from "./verify-row.ts";
 
-type LogSizeRow = Pick<LogHeadRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
+type LogSizeRow = Pick<LogMetadataRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
   Pick<VersionSize, "keyBytes" | "valueBytes">;
 
 const lowestKey = new Uint8Array(0);
@@ -99,7 +99,7 @@ export class ListReader {
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
     for (const row of this.#history.iterate(afterSeq, limit)) {
-      verifyLogHead(row, this.#file);
+      verifyLogMetadata(row, this.#file);
       if (row.main > writtenRevision) return;
       if (expected !== undefined && row.seq !== expected) throw this.#gapError(expected, row.seq);
       if (row.main > compactRevision) expected = row.seq + 1;

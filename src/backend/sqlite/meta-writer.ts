@@ -1,6 +1,6 @@
 /** Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current. */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { metaChecksum } from "./checksums.ts";
+import { metaRowChecksum } from "./checksums.ts";
 import type { SealWriter } from "./seal.ts";
 
 export class MetaWriter {
@@ -19,7 +19,7 @@ export class MetaWriter {
 
   /** An undefined `value` deletes the row. */
   set(bucket: string, key: Uint8Array, value: Uint8Array | undefined): void {
-    const checksum = value === undefined ? 0 : metaChecksum(bucket, key, value);
+    const checksum = value === undefined ? 0 : metaRowChecksum(bucket, key, value);
     this.#seal.replaceMeta(this.#find.get(bucket, key)?.row_check ?? 0, checksum);
     if (value === undefined) this.#delete.run(bucket, key);
     else this.#put.run(bucket, key, value, checksum);

@@ -9,10 +9,10 @@
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
-import { type LogHeadRow, type LogRow, milestoneEvery } from "./schema.ts";
-import { keyName, verifyLogHead, verifyLogRow } from "./verify-row.ts";
+import { type LogMetadataRow, type LogRow, milestoneEvery } from "./schema.ts";
+import { keyName, verifyLogMetadata, verifyLogRow } from "./verify-row.ts";
 
-const headColumns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
+const metadataColumns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
 
 /** Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us. */
 export const pastVisitsMax = 200;
@@ -23,8 +23,8 @@ export const lastSub = Number.POSITIVE_INFINITY;
 export class PastReader {
   readonly #file: string;
   readonly #horizon: Horizon;
-  readonly #floor: SqliteStatement<LogHeadRow>;
-  readonly #head: SqliteStatement<LogHeadRow>;
+  readonly #floor: SqliteStatement<LogMetadataRow>;
+  readonly #metadata: SqliteStatement<LogMetadataRow>;
   readonly #row: SqliteStatement<LogRow>;
   readonly #milestone: SqliteStatement<{ seq: number }>;
   /** The last result of `seqOf` that cannot change. */
@@ -33,9 +33,9 @@ export class PastReader {
   constructor(db: SqliteDatabase, file: string, horizon: Horizon) {
     this.#file = file;
     this.#horizon = horizon;
-    this.#floor = db.prepare(`SELECT ${headColumns} FROM log WHERE seq <= +? ORDER BY seq DESC LIMIT 1`);
-    this.#head = db.prepare(`SELECT ${headColumns} FROM log WHERE seq = +?`);
-    this.#row = db.prepare(`SELECT ${headColumns}, value_check, value FROM log WHERE seq = +?`);
+    this.#floor = db.prepare(`SELECT ${metadataColumns} FROM log WHERE seq <= +? ORDER BY seq DESC LIMIT 1`);
+    this.#metadata = db.prepare(`SELECT ${metadataColumns} FROM log WHERE seq = +?`);
+    this.#row = db.prepare(`SELECT ${metadataColumns}, value_check, value FROM log WHERE seq = +?`);
     this.#milestone = db.prepare(
       "SELECT seq FROM milestone WHERE key = +? AND seq > +? ORDER BY seq LIMIT 1",
     );
@@ -56,7 +56,7 @@ export class PastReader {
     if (above === undefined) return this.#floorOf(Number.MAX_SAFE_INTEGER)?.seq ?? 0;
     // Invariant: rows up to `low` are at or before (main, sub), and row `above` is after it.
     let low = 0;
-    let lowest: LogHeadRow | undefined;
+    let lowest: LogMetadataRow | undefined;
     for (let step = 0; above.seq - low > 1; step++) {
       const at = guess(step, low, above, main);
       const row = this.#floorOf(at);
@@ -84,10 +84,10 @@ export class PastReader {
     return latest !== undefined && isAfter(latest, main, sub) ? latest : undefined;
   }
 
-  #floorOf(seq: number): LogHeadRow | undefined {
+  #floorOf(seq: number): LogMetadataRow | undefined {
     const row = this.#floor.get(seq);
     if (!row) return undefined;
-    verifyLogHead(row, this.#file);
+    verifyLogMetadata(row, this.#file);
     return row;
   }
 
@@ -111,11 +111,11 @@ export class PastReader {
     if (newer.chain >= milestoneEvery) seq = this.#milestone.get(key, targetSeq)?.seq ?? seq;
     // Two rows prove the result, however they were found: one at or before `at`, and its direct successor
     // after `at`.
-    let successor: LogHeadRow;
+    let successor: LogMetadataRow;
     do {
-      const row = this.#head.get(seq);
+      const row = this.#metadata.get(seq);
       if (!row) return this.#missing(seq, key, at);
-      verifyLogHead(row, this.#file);
+      verifyLogMetadata(row, this.#file);
       this.#verifyKey(row, key);
       if (row.main <= at)
         throw this.#corrupt(`row ${seq} of log`, `the row is inconsistent with a lookup at revision ${at}`);
@@ -143,7 +143,7 @@ export class PastReader {
     throw this.#corrupt(`row ${seq} of log`, `a version of key ${keyName(key)} is missing`);
   }
 
-  #verifyKey(row: LogHeadRow, key: Uint8Array): void {
+  #verifyKey(row: LogMetadataRow, key: Uint8Array): void {
     if (Buffer.compare(row.key, key) === 0) return;
     throw this.#corrupt(`row ${row.seq} of log`, `a link of key ${keyName(key)} points to another key`);
   }

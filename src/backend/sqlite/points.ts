@@ -2,11 +2,11 @@
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { BinaryKey, Version, VersionHead } from "../backend.ts";
+import type { BinaryKey, KeyMetadata, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { HeadTable } from "./head-tables.ts";
-import { headFrom, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
+import { metadataFrom, versionFrom } from "./key-metadata.ts";
+import { KeyTable } from "./key-tables.ts";
 import type { KnownKeys } from "./known-keys.ts";
 import type { PastReader } from "./past.ts";
 import { type CurRow, type LogRow, tableOf } from "./schema.ts";
@@ -41,8 +41,8 @@ export class PointReader {
   readonly #past: PastReader;
   readonly #keys: KnownKeys;
   readonly #values: ValueReader;
-  readonly #cur: HeadTable;
-  readonly #tombstone: HeadTable;
+  readonly #cur: KeyTable;
+  readonly #tombstone: KeyTable;
   readonly #latest: SqliteStatement<LogRow>;
 
   constructor(
@@ -58,12 +58,12 @@ export class PointReader {
     this.#horizon = horizon;
     this.#past = past;
     this.#keys = keys;
-    this.#cur = new HeadTable(db, file, "cur");
-    this.#tombstone = new HeadTable(db, file, "tombstone");
+    this.#cur = new KeyTable(db, file, "cur");
+    this.#tombstone = new KeyTable(db, file, "tombstone");
     this.#latest = db.prepare(`${joined} WHERE c.key = +?`);
   }
 
-  latestHead(key: BinaryKey): VersionHead | undefined {
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
     const bytes = fromBinaryKey(key);
     if (this.#keys.isMissing(bytes)) return undefined;
     const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
@@ -75,7 +75,7 @@ export class PointReader {
         `the key's latest version is beyond the end of the log table (row ${row.seq})`,
       );
     }
-    return headFrom(row, key);
+    return metadataFrom(row, key);
   }
 
   versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {

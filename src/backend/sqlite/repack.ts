@@ -6,7 +6,7 @@
 import type { SqliteDatabase, SqliteValue } from "../../runtime/sqlite.ts";
 import { valueChecksum } from "./checksums.ts";
 import type { CurRow, LogRow, MetaRow } from "./schema.ts";
-import { outOfOrder, verifyCur, verifyLeased, verifyLogHead, verifyMeta } from "./verify-row.ts";
+import { outOfOrder, verifyCur, verifyLeased, verifyLogMetadata, verifyMeta } from "./verify-row.ts";
 
 export interface RepackOptions {
   readonly pageSize: number;
@@ -26,7 +26,7 @@ type Row = Record<string, SqliteValue>;
  * Verifies a row of each table. Reinserting a corrupt key would move it away from the position where reads detect it.
  */
 const verifiers: Record<string, (row: never, file: string) => void> = {
-  log: verifyLogHead,
+  log: verifyLogMetadata,
   cur: (row: CurRow, file) => verifyCur(row, row.key, file),
   tombstone: (row: CurRow, file) => verifyCur(row, row.key, file, "tombstone"),
   leased: verifyLeased,

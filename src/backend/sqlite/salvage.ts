@@ -11,24 +11,24 @@ import type { SqliteDatabase } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
+import { curRow, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
-import { versionFrom } from "./heads.ts";
+import { versionFrom } from "./key-metadata.ts";
 import {
   type CurRow,
   fileName,
-  type HeadTableName,
   headTableNames,
+  type KeyTableName,
   type LogRow,
   type MetaRow,
   tableOf,
 } from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
 import { parseReference, ValueReader } from "./value-file.ts";
-import { isHeadIntact, keyName } from "./verify-row.ts";
+import { isMetadataIntact, keyName } from "./verify-row.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
 const generationBytes = 4 * 1024 * 1024;
@@ -159,7 +159,7 @@ export class Salvage {
 
   /** Compares `log` with `cur`. */
   #survey() {
-    /** The seq of the latest intact head of each key, until `cur` confirms it. */
+    /** The seq of the latest row of each key with intact metadata, until `cur` confirms it. */
     const unconfirmed = new Map<BinaryKey, number>();
     const lost = new Set<number>();
     const superseded = new Set<number>();
@@ -179,7 +179,7 @@ export class Salvage {
       isIndexIntact = false;
     };
     for (const table of headTableNames) {
-      for (const row of this.#headRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
+      for (const row of this.#keyTableRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
         const key = toBinaryKey(row.key);
         const latest = unconfirmed.get(key) ?? 0;
         if (row.seq > latest) replacements.push(row);
@@ -199,7 +199,7 @@ export class Salvage {
     };
   }
 
-  /** The intact heads of `log` and the replacements from `cur`, in order. `value` is undefined if it is lost. */
+  /** The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if it is lost. */
   *#merged(replacements: readonly CurRow[]): Generator<{ row: CurRow; value: Uint8Array | undefined }> {
     let next = 0;
     for (const row of this.#logRows(() => {})) {
@@ -212,16 +212,16 @@ export class Salvage {
   }
 
   /**
-   * Recovers the value of a `log` row whose head is corrupt. The value is intact if its checksum is valid
-   * with the head from `cur`.
+   * Recovers the value of a `log` row whose metadata is corrupt. The value is intact if its checksum is valid
+   * with the metadata from `cur`.
    */
   #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
     const stored = this.#logRow(row.seq);
-    return { row, value: stored && this.#intactValue(stored, headChecksum(row, stored.prev, row.key)) };
+    return { row, value: stored && this.#intactValue(stored, metadataChecksum(row, stored.prev, row.key)) };
   }
 
-  #intactValue(row: LogRow, head: number): Uint8Array | undefined {
-    if (valueChecksum(row.value, head) !== row.value_check) return undefined;
+  #intactValue(row: LogRow, seed: number): Uint8Array | undefined {
+    if (valueChecksum(row.value, seed) !== row.value_check) return undefined;
     return this.#attempt(() => this.#values.valueOf(row));
   }
 
@@ -231,7 +231,7 @@ export class Salvage {
     );
   }
 
-  /** The rows of `log` with intact heads. `onLost` receives, in ascending order, every other seq that may have had a row. */
+  /** The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may have had a row. */
   *#logRows(onLost: (seq: number) => void): Generator<LogRow> {
     const select = this.#db.prepare<LogRow>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
     const { next_seq: end, compact_revision: compactRevision } = this.#state;
@@ -240,7 +240,7 @@ export class Salvage {
     for (let seq = 1; seq < end; seq++) {
       const row = this.#attempt(() => select.get(seq) ?? null);
       if (row === null && mayHaveGaps) return;
-      if (row && row.seq >= seq && isHeadIntact(row) && (mayHaveGaps || row.seq === seq)) {
+      if (row && row.seq >= seq && isMetadataIntact(row) && (mayHaveGaps || row.seq === seq)) {
         mayHaveGaps &&= row.main <= compactRevision;
         seq = row.seq;
         yield row;
@@ -251,8 +251,8 @@ export class Salvage {
   }
 
   /** The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
-  *#headRows(
-    table: HeadTableName,
+  *#keyTableRows(
+    table: KeyTableName,
     knownKeys: readonly BinaryKey[],
     onCorrupt: () => void,
   ): Generator<CurRow> {
@@ -263,7 +263,11 @@ export class Salvage {
       const row = this.#attempt(() => select.get(bytes) ?? null);
       if (row === null) return;
       const belongs = row && tableOf(row.version) === table;
-      if (belongs && headChecksum(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
+      if (
+        belongs &&
+        metadataChecksum(row, curRow, row.key) === row.head_check &&
+        toBinaryKey(row.key) >= from
+      ) {
         yield row;
         from = `${toBinaryKey(row.key)}\0`;
         continue;
@@ -292,7 +296,7 @@ export class Salvage {
       const rows = this.#attempt(() => select.all(bucket));
       if (rows === undefined) lose(bucket);
       for (const { key, value, row_check } of rows ?? []) {
-        if (metaChecksum(bucket, key, value) === row_check)
+        if (metaRowChecksum(bucket, key, value) === row_check)
           meta.push({ bucket, key: toBinaryKey(key), value });
         else lose(bucket);
       }
@@ -303,7 +307,7 @@ export class Salvage {
     );
     for (const { bucket, key, value, row_check } of all ?? []) {
       // The copy builds its own free list.
-      if (bucket !== blocksBucket && metaChecksum(bucket, key, value) !== row_check) lose(bucket);
+      if (bucket !== blocksBucket && metaRowChecksum(bucket, key, value) !== row_check) lose(bucket);
     }
     return { meta, incompleteBuckets: [...incomplete] };
   }

@@ -12,8 +12,8 @@ import {
   type Version,
 } from "../backend.ts";
 import type { DeletedReader } from "./deleted.ts";
-import { curColumns, HeadTable, justAbove } from "./head-tables.ts";
-import { versionFrom } from "./heads.ts";
+import { versionFrom } from "./key-metadata.ts";
+import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import { joined, verifyJoined } from "./points.ts";
 import type { CurRow, LogRow } from "./schema.ts";
@@ -41,7 +41,7 @@ interface VisitedPart {
 export class ScanReader {
   readonly #db: SqliteDatabase;
   readonly #file: string;
-  readonly #cur: HeadTable;
+  readonly #cur: KeyTable;
   readonly #past: PastReader;
   readonly #values: ValueReader;
   readonly #deleted: DeletedReader;
@@ -58,7 +58,7 @@ export class ScanReader {
     this.#values = values;
     this.#db = db;
     this.#file = file;
-    this.#cur = new HeadTable(db, file, "cur");
+    this.#cur = new KeyTable(db, file, "cur");
     this.#past = past;
     this.#deleted = deleted;
   }

@@ -3,14 +3,14 @@
  *
  * log        every retained version, in transaction order. `prev` is the seq of the key's previous version
  *            (0 if none); `chain` counts its predecessors since the key was first stored.
- * cur        one row per live key: the head of its latest version and that version's seq.
+ * cur        one row per live key: the metadata of its latest version and that version's seq.
  * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these rows.
  * leased     keys attached to a lease. A table, because index rows have no checksum.
  * milestone  every 8th version of a key, so that historical reads need not follow all `prev` links.
  * meta       the durable rows of other modules.
  * state      one row: the position, written in the same transaction as the data.
  *
- * The columns named `*_check` hold checksums (checksums.ts).
+ * The columns named `*_check` hold checksums (checksums.ts). `head_check` covers the key and its metadata.
  *
  * `prev` refers to a missing row only if compaction removed it (see past.ts).
  *
@@ -35,10 +35,10 @@ export function isMilestone(chain: number): boolean {
 }
 
 export const headTableNames = ["cur", "tombstone"] as const;
-export type HeadTableName = (typeof headTableNames)[number];
+export type KeyTableName = (typeof headTableNames)[number];
 
-/** The table that holds the head of a key whose latest version has this version number. */
-export function tableOf(version: number): HeadTableName {
+/** The table that holds the metadata of a key whose latest version has this version number. */
+export function tableOf(version: number): KeyTableName {
   return version === 0 ? "tombstone" : "cur";
 }
 
@@ -67,8 +67,8 @@ export const schema: readonly string[] = [
     next_seq INTEGER NOT NULL, compact_seq INTEGER NOT NULL, row_check INTEGER NOT NULL)`,
 ];
 
-/** The columns of a head, in `log` and in `cur`. */
-export interface HeadRow {
+/** The columns of a key's metadata, in `log` and in `cur`. */
+export interface KeyMetadataRow {
   readonly key: Uint8Array;
   readonly version: number;
   readonly main: number;
@@ -82,14 +82,14 @@ export interface HeadRow {
 }
 
 /** A row of `cur` or `tombstone`. */
-export type CurRow = HeadRow;
+export type CurRow = KeyMetadataRow;
 
 /** A row of `log` without its value. */
-export interface LogHeadRow extends HeadRow {
+export interface LogMetadataRow extends KeyMetadataRow {
   readonly prev: number;
 }
 
-export interface LogRow extends LogHeadRow {
+export interface LogRow extends LogMetadataRow {
   readonly value_check: number;
   /** The value, or a reference to it (value-file.ts). `ValueReader.valueOf` resolves both. */
   readonly value: Uint8Array | string;

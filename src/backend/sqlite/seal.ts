@@ -8,7 +8,7 @@
  */
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { metaChecksum, stateChecksum } from "./checksums.ts";
+import { metaRowChecksum, stateChecksum } from "./checksums.ts";
 import type { MetaRow } from "./schema.ts";
 import type { State } from "./state.ts";
 
@@ -78,7 +78,7 @@ export class SealWriter {
       ...(occasion === "close" && { isClosed: true }),
     };
     const value = new TextEncoder().encode(JSON.stringify(seal));
-    this.#put.run(sealBucket, sealKey, value, metaChecksum(sealBucket, sealKey, value));
+    this.#put.run(sealBucket, sealKey, value, metaRowChecksum(sealBucket, sealKey, value));
     this.isClosed = occasion === "close";
   }
 
@@ -139,7 +139,7 @@ export function sealProblems(db: SqliteDatabase, file: string, state: State): st
 function readSeal(db: SqliteDatabase): Seal | undefined {
   const select = "SELECT value, row_check FROM meta WHERE bucket = +? AND key = +?";
   const row = db.prepare<Omit<MetaRow, "key">>(select).get(sealBucket, sealKey);
-  if (!row || metaChecksum(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
+  if (!row || metaRowChecksum(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
   return JSON.parse(new TextDecoder().decode(row.value)) as Seal;
 }
 

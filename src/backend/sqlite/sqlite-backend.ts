@@ -24,13 +24,13 @@ import type {
   HistoryContent,
   HistoryPosition,
   HistoryPrefetcher,
+  KeyMetadata,
   KeySpan,
   Retry,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
   Version,
-  VersionHead,
   VersionSize,
 } from "../backend.ts";
 import { storedAlarm } from "../backend.ts";
@@ -250,8 +250,8 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#points.versionAt(key, atRevision, link));
   }
 
-  latestHead(key: BinaryKey): VersionHead | undefined {
-    return this.#read(() => this.#points.latestHead(key));
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
+    return this.#read(() => this.#points.latestMetadata(key));
   }
 
   scan(span: KeySpan, options: ScanOptions): Version[] {

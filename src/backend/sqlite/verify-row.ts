@@ -1,12 +1,12 @@
 /** Checksum verification, applied to every row before it is used. */
 import type { SqliteValue } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headChecksum, leasedChecksum, metaChecksum, valueChecksum } from "./checksums.ts";
+import { curRow, leasedChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
 import {
   type CurRow,
-  type HeadTableName,
+  type KeyTableName,
   type LeasedRow,
-  type LogHeadRow,
+  type LogMetadataRow,
   type LogRow,
   type MetaRow,
   tableOf,
@@ -23,15 +23,15 @@ export function outOfOrder(file: string, table: string, key: SqliteValue): Backe
 }
 
 /** Whether the row passes its checksum and belongs in `table`. */
-export function isCurIntact(row: Omit<CurRow, "key">, key: Uint8Array, table: HeadTableName): boolean {
-  return headChecksum(row, curRow, key) === row.head_check && tableOf(row.version) === table;
+export function isCurIntact(row: Omit<CurRow, "key">, key: Uint8Array, table: KeyTableName): boolean {
+  return metadataChecksum(row, curRow, key) === row.head_check && tableOf(row.version) === table;
 }
 
 export function verifyCur(
   row: Omit<CurRow, "key">,
   key: Uint8Array,
   file: string,
-  table: HeadTableName = "cur",
+  table: KeyTableName = "cur",
 ): void {
   if (!isCurIntact(row, key, table)) {
     throw new BackendCorruptError(
@@ -42,18 +42,18 @@ export function verifyCur(
   }
 }
 
-export function isHeadIntact(row: LogHeadRow): boolean {
-  return headChecksum(row, row.prev, row.key) === row.head_check;
+export function isMetadataIntact(row: LogMetadataRow): boolean {
+  return metadataChecksum(row, row.prev, row.key) === row.head_check;
 }
 
-export function verifyLogHead(row: LogHeadRow, file: string): void {
-  if (!isHeadIntact(row)) {
+export function verifyLogMetadata(row: LogMetadataRow, file: string): void {
+  if (!isMetadataIntact(row)) {
     throw new BackendCorruptError(file, `row ${row.seq} of log`, "a version fails its checksum");
   }
 }
 
 export function verifyLogRow(row: LogRow, file: string): void {
-  verifyLogHead(row, file);
+  verifyLogMetadata(row, file);
   verifyValue(row, file);
 }
 
@@ -74,7 +74,7 @@ export function verifyLeased(row: LeasedRow, file: string): void {
 }
 
 export function verifyMeta(row: MetaRow, bucket: string, file: string): void {
-  if (metaChecksum(bucket, row.key, row.value) !== row.row_check) {
+  if (metaRowChecksum(bucket, row.key, row.value) !== row.row_check) {
     throw new BackendCorruptError(
       file,
       `row of meta, ${bucket} ${keyName(row.key)}`,

@@ -16,7 +16,7 @@ export interface Expected {
   readonly keys: readonly BinaryKey[];
   /** The rows at some revisions from the compact revision on. */
   readonly rows: readonly { readonly at: Revision; readonly lines: readonly string[]; readonly live: Live }[];
-  readonly heads: readonly { readonly key: BinaryKey; readonly modRevision: Revision }[];
+  readonly metadata: readonly { readonly key: BinaryKey; readonly modRevision: Revision }[];
   readonly history: readonly string[];
   readonly leased: readonly (readonly BinaryKey[])[];
   readonly meta: readonly string[];
@@ -44,7 +44,7 @@ export function expectedOf(model: NaiveModel): Expected {
       const rows = model.scan(everything, at);
       return { at, lines: rows.map(line), live: new Map(rows.map((row) => [row.key, line(row)])) };
     }),
-    heads: latest.map(({ key, modRevision }) => ({ key, modRevision })),
+    metadata: latest.map(({ key, modRevision }) => ({ key, modRevision })),
     history: model.history(afterCompacted(compactRevision)).map(line),
     leased: leases.map((lease) => model.keysOfLease(lease)),
     meta: model.metaRows("lease").map(metaLine),
@@ -81,9 +81,9 @@ export function compareWith(backend: Backend, expected: Expected): void {
       if (none && none.version > 0) assert.fail(`found a key that was never written: ${none.key}`);
     }
   }
-  for (const { key, modRevision } of expected.heads) {
-    const actual = backend.latestHead(key)?.modRevision;
-    if (actual !== modRevision) assert.fail(`head of ${key}: ${actual} instead of ${modRevision}`);
+  for (const { key, modRevision } of expected.metadata) {
+    const actual = backend.latestMetadata(key)?.modRevision;
+    if (actual !== modRevision) assert.fail(`metadata of ${key}: ${actual} instead of ${modRevision}`);
   }
   const after = afterCompacted(expected.compactRevision);
   same(backend.history(after, rowsMax, bytesMax).map(line), expected.history, "history");

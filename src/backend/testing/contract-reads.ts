@@ -44,7 +44,7 @@ function emptyStore(subject: ContractSubject): void {
       assert.deepEqual(backend.position, position as BackendPosition);
       assert.deepEqual(backend.durable, position as BackendPosition);
       assert.equal(backend.versionAt("a", rev(1)), undefined);
-      assert.equal(backend.latestHead("a"), undefined);
+      assert.equal(backend.latestMetadata("a"), undefined);
       assert.deepEqual(backend.scan(everything, { atRevision: rev(1), limit: 10 }), []);
       assert.deepEqual(backend.scanPart(everything, { atRevision: rev(1), limit: 10 }), {
         rows: [],
@@ -89,9 +89,9 @@ function fields(subject: ContractSubject): void {
       await write(backend, builder, model);
       for (const { key, modRevision } of model.versions) {
         assert.deepEqual(plain(backend.versionAt(key, modRevision)), model.versionAt(key, modRevision));
-        const { value: _, ...head } = model.latestHead(key)!;
-        const { value: __, ...actual } = backend.latestHead(key)! as Version;
-        assert.deepEqual(actual, head);
+        const { value: _, ...metadata } = model.latestMetadata(key)!;
+        const { value: __, ...actual } = backend.latestMetadata(key)! as Version;
+        assert.deepEqual(actual, metadata);
       }
       sameRows(
         backend.scan(everything, { atRevision: rev(builder.revision), limit: 100 }),
@@ -155,8 +155,8 @@ function past(subject: ContractSubject): void {
       builder.put("b", "old");
       builder.transaction({ put: "c" }, { put: "a" }, { delete: "b" }, { put: "d", lease: 5n });
       await write(backend, builder, model);
-      assert.equal(backend.latestHead("a")!.sub, 1);
-      assert.equal(backend.latestHead("d")!.sub, 3);
+      assert.equal(backend.latestMetadata("a")!.sub, 1);
+      assert.equal(backend.latestMetadata("d")!.sub, 3);
       assert.equal(backend.versionAt("b", rev(3))!.version, 0);
       assert.deepEqual(plain(backend.versionAt("b", rev(2))), model.versionAt("b", 2));
       sameRows(backend.scan(everything, { atRevision: rev(3), limit: 9 }), model.scan(everything, 3));

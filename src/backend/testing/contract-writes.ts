@@ -206,7 +206,7 @@ function writing(subject: ContractSubject): void {
       await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /not newer/);
       await assert.rejects(backend.write(builder.put("c").generation()), /not newer/);
       assert.equal(backend.position.revision, 2);
-      assert.equal(backend.latestHead("a")!.modRevision, 2);
+      assert.equal(backend.latestMetadata("a")!.modRevision, 2);
     }));
 
   it("rejects all calls after close", async () => {
@@ -215,7 +215,7 @@ function writing(subject: ContractSubject): void {
     await backend.close();
     await last;
     await backend.close();
-    assert.throws(() => backend.latestHead("a"), /closed/);
+    assert.throws(() => backend.latestMetadata("a"), /closed/);
     assert.throws(() => backend.scan(everything, { atRevision: rev(1), limit: 1 }), /closed/);
     await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /closed/);
     await assert.rejects(backend.compact(rev(1)), /closed/);

@@ -34,7 +34,7 @@ export class NaiveModel {
     return this.versions.findLast((version) => version.key === key && version.modRevision <= at);
   }
 
-  latestHead(key: BinaryKey): Version | undefined {
+  latestMetadata(key: BinaryKey): Version | undefined {
     return this.versions.findLast((version) => version.key === key);
   }
 
@@ -56,7 +56,7 @@ export class NaiveModel {
 
   keysOfLease(lease: LeaseId): BinaryKey[] {
     const keys = [...new Set(this.versions.map((version) => version.key))].sort();
-    return keys.filter((key) => this.latestHead(key)!.lease === lease);
+    return keys.filter((key) => this.latestMetadata(key)!.lease === lease);
   }
 
   metaRows(bucket: string): { key: BinaryKey; value: Uint8Array }[] {

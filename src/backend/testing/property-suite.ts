@@ -192,7 +192,7 @@ class Run {
   /** Reads without a revision are only deterministic while no write is pending. */
   #compareLatest(backend: Backend, model: NaiveModel): void {
     const key = this.#random.pick(this.#keys);
-    assert.equal(liveRevision(backend.latestHead(key)), liveRevision(model.latestHead(key)));
+    assert.equal(liveRevision(backend.latestMetadata(key)), liveRevision(model.latestMetadata(key)));
     for (const lease of [-1n, 0n, 1n] as LeaseId[]) {
       if (lease !== 0n)
         assert.deepEqual(backend.keysOfLease(lease, undefined, 1e6), model.keysOfLease(lease));
@@ -206,6 +206,6 @@ function live(version: Version | undefined): Version | undefined {
   return version && version.version > 0 ? version : undefined;
 }
 
-function liveRevision(head: { version: number; modRevision: number } | undefined): number | undefined {
-  return head && head.version > 0 ? head.modRevision : undefined;
+function liveRevision(metadata: { version: number; modRevision: number } | undefined): number | undefined {
+  return metadata && metadata.version > 0 ? metadata.modRevision : undefined;
 }

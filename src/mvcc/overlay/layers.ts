@@ -6,7 +6,7 @@
  * revision, so readers at `revision` do not see them. `commit` makes them visible by incrementing `revision`.
  */
 
-import type { Backend, BinaryKey, Version, VersionHead } from "../../backend/backend.ts";
+import type { Backend, BinaryKey, KeyMetadata, Version } from "../../backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
@@ -22,7 +22,7 @@ export type ReadableBackend = Pick<
   Backend,
   | "position"
   | "versionAt"
-  | "latestHead"
+  | "latestMetadata"
   | "scanPart"
   | "count"
   | "history"
@@ -75,8 +75,8 @@ export class Layers {
    * would be most of the cost of the put.
    */
   #lastKey: BinaryKey | undefined;
-  /** The result of the last `readHead`, until its key enters the overlay. A put usually follows a comparison. */
-  #lastHead: { readonly key: BinaryKey; readonly head: VersionHead | undefined } | undefined;
+  /** The result of the last `readMetadata`, until its key enters the overlay. A put usually follows a comparison. */
+  #lastMetadata: { readonly key: BinaryKey; readonly metadata: KeyMetadata | undefined } | undefined;
   /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
   #broken = false;
 
@@ -125,8 +125,8 @@ export class Layers {
   }
 
   /** Like `latestWritten`, but does not read the value. */
-  headWritten(key: BinaryKey): VersionHead | undefined {
-    return this.active.chains.get(key)?.latest ?? this.#headBelowActive(key);
+  metadataWritten(key: BinaryKey): KeyMetadata | undefined {
+    return this.active.chains.get(key)?.latest ?? this.#metadataBelowActive(key);
   }
 
   /** Whether `latest` would read a value from the backend that neither the cache nor a watcher would use. */
@@ -136,11 +136,11 @@ export class Layers {
   }
 
   /** Like `latest`, but does not read the value. Requires `isCold(key)`. */
-  readHead(key: BinaryKey): VersionHead | undefined {
-    const head = this.#headBelowActive(key);
+  readMetadata(key: BinaryKey): KeyMetadata | undefined {
+    const metadata = this.#metadataBelowActive(key);
     this.cache.countMiss();
-    this.#lastHead = { key, head };
-    return head;
+    this.#lastMetadata = { key, metadata };
+    return metadata;
   }
 
   #latestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
@@ -153,13 +153,13 @@ export class Layers {
     return version;
   }
 
-  #headBelowActive(key: BinaryKey): VersionHead | undefined {
+  #metadataBelowActive(key: BinaryKey): KeyMetadata | undefined {
     const sealed = this.sealed?.chains.get(key)?.latest;
     if (sealed !== undefined) return sealed;
     if (this.#lastKey !== undefined && key > this.#lastKey) return undefined;
-    if (this.#lastHead?.key === key) return this.#lastHead.head;
+    if (this.#lastMetadata?.key === key) return this.#lastMetadata.metadata;
     const cached = this.cache.get(key);
-    return cached === undefined ? this.backend.latestHead(key) : cached.version;
+    return cached === undefined ? this.backend.latestMetadata(key) : cached.version;
   }
 
   /** Starts a transaction. Only one may be in progress. */
@@ -177,8 +177,8 @@ export class Layers {
   put(key: BinaryKey, keyBytes: Uint8Array, value: Uint8Array, lease: LeaseId): void {
     const { active } = this;
     let chain = active.chains.get(key);
-    const head = chain?.latest ?? this.#headBelowActive(key);
-    const isLive = head !== undefined && head.version !== 0;
+    const metadata = chain?.latest ?? this.#metadataBelowActive(key);
+    const isLive = metadata !== undefined && metadata.version !== 0;
     if (!isLive) {
       this.#pendingKeys++;
       this.liveCounts.add(key, 1);
@@ -189,8 +189,8 @@ export class Layers {
     }
     const revision = (this.revision + 1) as Revision;
     const version = active.append(chain, revision, this.pending++, {
-      createRevision: isLive ? head.createRevision : revision,
-      version: isLive ? head.version + 1 : 1,
+      createRevision: isLive ? metadata.createRevision : revision,
+      version: isLive ? metadata.version + 1 : 1,
       lease,
       value,
     });
@@ -217,7 +217,7 @@ export class Layers {
    * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
    */
   #removeFromCache(key: BinaryKey): void {
-    if (this.#lastHead?.key === key) this.#lastHead = undefined;
+    if (this.#lastMetadata?.key === key) this.#lastMetadata = undefined;
     const replaced = this.replaced.isWanted ? this.cache.get(key)?.version : undefined;
     if (replaced !== undefined) this.replaced.add(replaced, this.revision);
     if (this.cache.delete(key) || this.sealed?.hotKeys.has(key)) this.active.hotKeys.add(key);
@@ -264,7 +264,7 @@ export class Layers {
     this.cache.clear();
     this.replaced.clear();
     this.#lastKey = undefined;
-    this.#lastHead = undefined;
+    this.#lastMetadata = undefined;
   }
 
   seal(): OverlayGeneration {

@@ -268,7 +268,7 @@ class Hasher {
 function isLatest(view: ReadView, version: Version): boolean {
   let latest: Pick<Version, "modRevision" | "sub"> | undefined = view.overlayVersionAt(version.key);
   if (latest === undefined) {
-    latest = view.backend.latestHead(version.key);
+    latest = view.backend.latestMetadata(version.key);
     if (latest !== undefined && latest.modRevision > view.backendRevision) {
       latest = view.backend.versionAt(version.key, view.backendRevision);
     }

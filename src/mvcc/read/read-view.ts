@@ -4,7 +4,7 @@
  * that compactions can overlap gets its view from `ReadPins.read`.
  */
 
-import type { BinaryKey, KeySpan, Version, VersionHead } from "../../backend/backend.ts";
+import type { BinaryKey, KeyMetadata, KeySpan, Version } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import { errors } from "../../errors/table.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -102,16 +102,18 @@ export class ReadView {
       return this.versionAt(key);
     } catch (error) {
       if (!(error instanceof BackendCorruptError)) throw error;
-      const head = this.backend.latestHead(key);
-      if (head === undefined || head.modRevision > this.backendRevision) throw error;
-      return { ...head, key, value: new Uint8Array(0) };
+      const metadata = this.backend.latestMetadata(key);
+      if (metadata === undefined || metadata.modRevision > this.backendRevision) throw error;
+      return { ...metadata, key, value: new Uint8Array(0) };
     }
   }
 
   /** Like `keyAt`, but skips the value of a key that is unlikely to be read again. */
-  headAt(key: BinaryKey): VersionHead | undefined {
+  metadataAt(key: BinaryKey): KeyMetadata | undefined {
     const { layers } = this;
-    return layers.revision === this.revision && layers.isCold(key) ? layers.readHead(key) : this.keyAt(key);
+    return layers.revision === this.revision && layers.isCold(key)
+      ? layers.readMetadata(key)
+      : this.keyAt(key);
   }
 
   overlayVersionAt(key: BinaryKey): Version | undefined {

@@ -8,12 +8,12 @@ import type {
   BinaryKey,
   CompactionProgress,
   Generation,
+  KeyMetadata,
   KeySpan,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
   Version,
-  VersionHead,
   VersionSize,
 } from "../../backend/backend.ts";
 import { sizeOfVersion } from "../../backend/backend.ts";
@@ -33,15 +33,15 @@ export class PlainBackend implements Backend {
   #versions: Version[] = [];
   readonly #meta = new Map<string, Map<BinaryKey, Uint8Array>>();
   /** The number of reads of each kind. */
-  readonly reads = { versionAt: 0, latestHead: 0, scan: 0, count: 0 };
+  readonly reads = { versionAt: 0, latestMetadata: 0, scan: 0, count: 0 };
 
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     this.reads.versionAt++;
     return this.#versions.findLast((v) => v.key === key && v.modRevision <= atRevision);
   }
 
-  latestHead(key: BinaryKey): VersionHead | undefined {
-    this.reads.latestHead++;
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
+    this.reads.latestMetadata++;
     return this.#versions.findLast((v) => v.key === key);
   }
 

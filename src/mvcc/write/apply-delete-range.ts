@@ -34,7 +34,7 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
   const previous = request.prevKv ? layers.latestWritten(key) : undefined;
-  const latest = request.prevKv ? previous : layers.headWritten(key);
+  const latest = request.prevKv ? previous : layers.metadataWritten(key);
   if (latest === undefined || latest.version === 0) return { deleted: 0, prevKvs: [] };
   layers.remove(key, request.key);
   return { deleted: 1, prevKvs: previous ? [toKeyValue(previous, request.key)] : [] };

@@ -18,7 +18,7 @@ const noPrevious: PutResponse = { prevKv: undefined };
 export function checkPut(layers: Layers, leases: LeaseLookup, request: PutRequest): void {
   if (request.lease !== noLease && !leases.has(request.lease)) throw errors.leaseNotFound();
   if (!request.ignoreValue && !request.ignoreLease) return;
-  const previous = layers.headWritten(toBinaryKey(request.key));
+  const previous = layers.metadataWritten(toBinaryKey(request.key));
   if (previous === undefined || previous.version === 0) throw errors.keyNotFound();
 }
 
@@ -32,15 +32,15 @@ export function writePut(layers: Layers, request: PutRequest): PutResponse {
   }
   const version = prevKv || ignoreValue ? layers.latestWritten(key) : undefined;
   const previous = version?.version === 0 ? undefined : version;
-  const head = previous ?? layers.headWritten(key);
-  if ((head === undefined || head.version === 0) && (ignoreValue || ignoreLease)) {
+  const metadata = previous ?? layers.metadataWritten(key);
+  if ((metadata === undefined || metadata.version === 0) && (ignoreValue || ignoreLease)) {
     throw new Error("mvcc: put with ignore_value or ignore_lease has no previous version");
   }
   layers.put(
     key,
     request.key,
     ignoreValue ? previous!.value : request.value,
-    ignoreLease ? head!.lease : request.lease,
+    ignoreLease ? metadata!.lease : request.lease,
   );
   if (!prevKv || previous === undefined) return noPrevious;
   return { prevKv: toKeyValue(previous, request.key) };

@@ -33,7 +33,7 @@ export function* comparesHold(view: ReadView, compares: readonly Compare[]): Ste
 
 function holdsForKey(view: ReadView, compare: Compare): boolean {
   const key = toBinaryKey(compare.key);
-  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.headAt(key);
+  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.metadataAt(key);
   if (version === undefined || version.version === 0) return holdsForMissingKey(compare);
   return holdsFor(compare, version);
 }

@@ -44,10 +44,10 @@ export function versionOf(file: DatabaseFile, page: number, { key, value }: Row)
   if (sub > subMax) file.fail(page, `${nameOf(revisionKey)} has a sub-revision that exceeds 32 bits`);
   if (value.length === 0 && !isTombstone) return { ...bumpedTo(revision), sub };
   const kv = decoded(file, page, revisionKey, value);
-  const head = { key: toBinaryKey(kv.key), modRevision: revision, sub };
+  const metadata = { key: toBinaryKey(kv.key), modRevision: revision, sub };
   if (isTombstone) {
     const emptyFields = { createRevision: 0 as Revision, version: 0, lease: noLease, value: noBytes };
-    return { ...head, ...emptyFields };
+    return { ...metadata, ...emptyFields };
   }
   const { createRevision, version, lease } = kv;
   if (kv.modRevision !== main)
@@ -58,7 +58,7 @@ export function versionOf(file: DatabaseFile, page: number, { key, value }: Row)
       `${nameOf(revisionKey)} has version ${version} and was created at revision ${createRevision}`,
     );
   }
-  return { ...head, createRevision: createRevision as Revision, version, lease, value: kv.value };
+  return { ...metadata, createRevision: createRevision as Revision, version, lease, value: kv.value };
 }
 
 function decoded(file: DatabaseFile, page: number, revisionKey: RevisionKey, value: Uint8Array) {

@@ -430,17 +430,20 @@ describe("utl repair", () => {
       assert.equal(atob((await member.call("kv/range", key(name))).kvs[0].value), value);
   });
 
-  it("loses no key to a corrupt index or head, and recreates a lost lease", slow, async () => {
-    const [index, head] = [await prepared("index"), await prepared("head")];
+  it("loses no key to a corrupt index or key metadata, and recreates a lost lease", slow, async () => {
+    const [index, metadata] = [await prepared("index"), await prepared("metadata")];
     await index.zeroTable("cur");
     assert.match(await index.repair(), /no data was lost/);
-    await head.sql(
+    await metadata.sql(
       "UPDATE log SET version = 9 WHERE seq = 4; UPDATE meta SET row_check = 1 WHERE bucket = 'lease'",
     );
-    assert.match(await head.repair(), /\d\nlost rows of bucket: lease\nlost lease: 0+7,.*\nthe old database/);
-    await head.start();
-    assert.equal((await head.call("kv/range", key("c"))).kvs[0].value, put("c").value);
-    assert.equal((await head.call("lease/timetolive", { ID: 7 })).grantedTTL, "60");
+    assert.match(
+      await metadata.repair(),
+      /\d\nlost rows of bucket: lease\nlost lease: 0+7,.*\nthe old database/,
+    );
+    await metadata.start();
+    assert.equal((await metadata.call("kv/range", key("c"))).kvs[0].value, put("c").value);
+    assert.equal((await metadata.call("lease/timetolive", { ID: 7 })).grantedTTL, "60");
   });
 
   it("names exactly the keys of a lost page", slow, async () => {

@@ -12,13 +12,13 @@ import type {
   CorruptionJournal,
   CorruptionRecord,
   Generation,
+  KeyMetadata,
   KeySpan,
   Retry,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
   Version,
-  VersionHead,
   VersionSize,
 } from "../../../src/backend/backend.ts";
 import { sizeOfVersion } from "../../../src/backend/backend.ts";
@@ -152,8 +152,8 @@ export class DurableStore implements Backend {
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     return this.#read(() => this.#inner.versionAt(key, atRevision));
   }
-  latestHead(key: BinaryKey): VersionHead | undefined {
-    return this.#read(() => this.#inner.latestHead(key));
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
+    return this.#read(() => this.#inner.latestMetadata(key));
   }
   scan(span: KeySpan, options: ScanOptions): Version[] {
     return this.#read(() => this.#inner.scan(span, options));

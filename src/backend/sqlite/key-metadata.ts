@@ -1,7 +1,7 @@
 /** Converts table rows to the types of the `Backend` interface. */
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
-import type { BinaryKey, Version, VersionHead } from "../backend.ts";
-import type { HeadRow } from "./schema.ts";
+import type { BinaryKey, KeyMetadata, Version } from "../backend.ts";
+import type { KeyMetadataRow } from "./schema.ts";
 
 /** The last lease decoded. Consecutive rows often share a lease, and creating a bigint is expensive. */
 let lastHigh = 0;
@@ -26,7 +26,7 @@ export function leaseBytes(lease: LeaseId): Uint8Array {
   return bytes;
 }
 
-export function headFrom(row: Omit<HeadRow, "key">, key: BinaryKey): VersionHead {
+export function metadataFrom(row: Omit<KeyMetadataRow, "key">, key: BinaryKey): KeyMetadata {
   return {
     key,
     modRevision: row.main as Revision,
@@ -38,7 +38,7 @@ export function headFrom(row: Omit<HeadRow, "key">, key: BinaryKey): VersionHead
 }
 
 export function versionFrom(
-  row: Omit<HeadRow, "key">,
+  row: Omit<KeyMetadataRow, "key">,
   key: BinaryKey,
   value: Uint8Array,
   link?: number,

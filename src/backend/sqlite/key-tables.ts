@@ -1,39 +1,39 @@
 /**
- * Access to `cur` and `tombstone`, which have the same columns. The head of a key's latest version is in exactly
+ * Access to `cur` and `tombstone`, which have the same columns. The metadata of a key's latest version is in exactly
  * one of them.
  */
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headChecksum } from "./checksums.ts";
-import { type CurRow, type HeadTableName, tableOf } from "./schema.ts";
+import { curRow, metadataChecksum } from "./checksums.ts";
+import { type CurRow, type KeyTableName, tableOf } from "./schema.ts";
 import { isCurIntact, keyName, verifyCur } from "./verify-row.ts";
 
-const headColumns = "version, main, sub, create_rev, lease, seq, chain, head_check";
-export const curColumns = `key, ${headColumns}`;
+const metadataColumns = "version, main, sub, create_rev, lease, seq, chain, head_check";
+export const curColumns = `key, ${metadataColumns}`;
 
 /** A row that was found by its key. */
-export type StoredHead = Omit<CurRow, "key">;
+export type StoredMetadata = Omit<CurRow, "key">;
 
 /** Verified lookups in one table. */
-export class HeadTable {
-  readonly #name: HeadTableName;
+export class KeyTable {
+  readonly #name: KeyTableName;
   readonly #file: string;
-  readonly #get: SqliteStatement<StoredHead>;
+  readonly #get: SqliteStatement<StoredMetadata>;
   readonly #neighbors: SqliteStatement<CurRow>;
 
-  constructor(db: SqliteDatabase, file: string, name: HeadTableName) {
+  constructor(db: SqliteDatabase, file: string, name: KeyTableName) {
     this.#name = name;
     this.#file = file;
-    this.#get = db.prepare(`SELECT ${headColumns} FROM ${name} WHERE key = +?`);
+    this.#get = db.prepare(`SELECT ${metadataColumns} FROM ${name} WHERE key = +?`);
     this.#neighbors =
       db.prepare(`SELECT * FROM (SELECT ${curColumns} FROM ${name} WHERE key < +? ORDER BY key DESC LIMIT 1)
       UNION ALL SELECT * FROM (SELECT ${curColumns} FROM ${name} WHERE key >= +? ORDER BY key LIMIT 1)`);
   }
 
   /** Returns the key's row. Its absence is not verified. */
-  get(key: Uint8Array): StoredHead | undefined {
+  get(key: Uint8Array): StoredMetadata | undefined {
     const row = this.#get.get(key);
     if (!row) return undefined;
     verifyCur(row, key, this.#file, this.#name);
@@ -69,19 +69,19 @@ export function justAbove(key: Uint8Array): Uint8Array {
 
 type WriteStatements = Readonly<Record<"insert" | "update" | "remove", SqliteStatement>>;
 
-/** Stores heads, and moves a key between the tables when it is deleted or re-created. */
-export class HeadWriter {
-  readonly cur: HeadTable;
-  readonly tombstone: HeadTable;
+/** Stores metadata, and moves a key between the tables when it is deleted or re-created. */
+export class KeyTableWriter {
+  readonly cur: KeyTable;
+  readonly tombstone: KeyTable;
   readonly #file: string;
-  readonly #statements: Readonly<Record<HeadTableName, WriteStatements>>;
+  readonly #statements: Readonly<Record<KeyTableName, WriteStatements>>;
 
   constructor(db: SqliteDatabase, file: string) {
     this.#file = file;
-    this.cur = new HeadTable(db, file, "cur");
-    this.tombstone = new HeadTable(db, file, "tombstone");
-    const prepare = (table: HeadTableName) => ({
-      insert: db.prepare(`INSERT INTO ${table} (${headColumns}, key)
+    this.cur = new KeyTable(db, file, "cur");
+    this.tombstone = new KeyTable(db, file, "tombstone");
+    const prepare = (table: KeyTableName) => ({
+      insert: db.prepare(`INSERT INTO ${table} (${metadataColumns}, key)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`),
       update:
         db.prepare(`UPDATE ${table} SET version = ?, main = ?, sub = ?, create_rev = ?, lease = ?, seq = ?,
@@ -92,15 +92,19 @@ export class HeadWriter {
   }
 
   /**
-   * Stores the head of a key whose current row is in `storedIn`, or that has none.
+   * Stores the metadata of a key whose current row is in `storedIn`, or that has none.
    * @throws BackendCorruptError if the tables contradict `storedIn`.
    */
-  store(key: Uint8Array, head: Omit<StoredHead, "head_check">, storedIn: HeadTableName | undefined): void {
-    const { version, main, sub, create_rev, lease, seq, chain } = head;
+  store(
+    key: Uint8Array,
+    metadata: Omit<StoredMetadata, "head_check">,
+    storedIn: KeyTableName | undefined,
+  ): void {
+    const { version, main, sub, create_rev, lease, seq, chain } = metadata;
     const table = tableOf(version);
     if (storedIn !== undefined && storedIn !== table) this.#statements[storedIn].remove.run(key);
     const { insert, update } = this.#statements[table];
-    const checksum = headChecksum(head, curRow, key);
+    const checksum = metadataChecksum(metadata, curRow, key);
     const statement = storedIn === table ? update : insert;
     const { changes } = statement.run(version, main, sub, create_rev, lease, seq, chain, checksum, key);
     if (Number(changes) !== 1) throw inconsistentVersion(this.#file, key);
