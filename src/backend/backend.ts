@@ -2,11 +2,11 @@
  * The interface between `mvcc` and a storage engine (SQLite or memory). DESIGN.md explains how to add one;
  * every implementation must pass `testing/contract-suite.ts`.
  *
- * `mvcc` buffers recent changes in an overlay of generations, serves reads from the overlay and the backend
- * together, and flushes each full generation with `write`. Reads are synchronous and bounded by their
+ * `mvcc` buffers recent changes in an overlay of memtables, serves reads from the overlay and the backend
+ * together, and flushes each full memtable with `write`. Reads are synchronous and bounded by their
  * `limit`. Writes are asynchronous.
  *
- * A generation becomes readable at any time between the call to `write` and the resolution of its promise,
+ * A memtable becomes readable at any time between the call to `write` and the resolution of its promise,
  * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
  * `latestMetadata` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
  * being flushed.
@@ -122,7 +122,7 @@ export interface BackendPosition {
  * A batch of changes that is written atomically. The caller must not modify the arrays or their bytes until
  * `write` settles.
  */
-export interface Generation {
+export interface SealedMemtable {
   /** In order of (modRevision, sub), each newer than everything written before. */
   readonly versions: readonly Version[];
   readonly meta: readonly MetaChange[];
@@ -133,7 +133,7 @@ export interface Generation {
   /** The versions come from another, possibly compacted, store, so a new key may start at any version. */
   readonly isImport?: boolean;
   /**
-   * More import generations follow. The imported data may be unreadable until a generation without this flag
+   * More import memtables follow. The imported data may be unreadable until a memtable without this flag
    * is written.
    */
   readonly importContinues?: boolean;
@@ -289,17 +289,17 @@ export interface Backend {
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[];
 
   /**
-   * Writes a generation and resolves when it is readable. Calls may be pipelined and run in order. After a
+   * Writes a memtable and resolves when it is readable. Calls may be pipelined and run in order. After a
    * failure nothing more is written, except after a full disk (`isStoreFull`) or corruption: the caller may then retry
-   * the same generation, before any other.
+   * the same memtable, before any other.
    */
-  write(generation: Generation): Promise<void>;
+  write(memtable: SealedMemtable): Promise<void>;
   /** Makes everything up to the current `position` durable. */
   sync(): Promise<void>;
   /**
    * Physically removes versions superseded at or before `revision`, and tombstones before it, in small
    * background transactions. A tombstone at `revision` is kept, as in etcd, because a watch may start there.
-   * A generation with this compactRevision must have been written first. Calls run sequentially; an aborted
+   * A memtable with this compactRevision must have been written first. Calls run sequentially; an aborted
    * or crashed compaction resumes on the next call.
    */
   compact(

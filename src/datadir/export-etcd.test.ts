@@ -20,7 +20,7 @@ describe("an export to etcd", () => {
     const dataDir = join(dir, "etclite");
     const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
     const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
-    await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
+    await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
     await backend.close();
     // The missing hard state is detected only after the database has been written.
     const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };

@@ -10,7 +10,7 @@ import { Lessor, leaseBucket } from "../lease/lessor.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../lib/ids.ts";
 import { silentLogger } from "../lib/logger.ts";
 import { finish } from "../lib/steps.ts";
-import { tombstone } from "../mvcc/overlay/generation.ts";
+import { tombstone } from "../mvcc/overlay/memtable.ts";
 import { keyCountBucket } from "../mvcc/read/key-count.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { Replay } from "../replication/raft/replay.ts";

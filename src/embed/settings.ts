@@ -21,11 +21,11 @@ export function settingsOf(config: Config): RaftServerSettings {
     maxTxnOps: config.maxTxnOps,
     quotaBackendBytes: config.quotaBackendBytes,
     storeLimits: {
-      generationBytes: MiB,
-      busyGenerationBytes: Math.min(4 * MiB, memory.overlayBytes / 8),
+      memtableBytes: MiB,
+      busyMemtableBytes: Math.min(4 * MiB, memory.overlayBytes / 8),
       // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
       // backend writes per put, against 18 KB with 50 ms.
-      generationDelayMs: 5000,
+      memtableDelayMs: 5000,
       overlayBytesMax: memory.overlayBytes,
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,

@@ -37,12 +37,12 @@ function setUp(leases: LeaseId[] = [], limits: CacheLimits = {}) {
     range: (key: string, rangeEnd = "", options: Partial<RangeRequest> = {}) =>
       finish(store.range(rangeRequest(key, rangeEnd, options))),
     flush: () => {
-      const generation = store.seal();
-      if (generation) {
-        backend.writeNow(generation);
+      const memtable = store.seal();
+      if (memtable) {
+        backend.writeNow(memtable);
         store.dropSealed();
       }
-      return generation;
+      return memtable;
     },
   };
 }
@@ -146,19 +146,19 @@ describe("the overlay over the backend", () => {
     ];
     const expected = ["b c", 2, "2", "a b", 1];
     assert.deepEqual(results(), expected);
-    const generation = store.seal()!;
-    assert.equal(generation.revision, 6);
+    const memtable = store.seal()!;
+    assert.equal(memtable.revision, 6);
     assert.equal(store.seal(), undefined, "one at a time");
     put("d");
     remove("d");
     assert.deepEqual(results(), expected);
-    backend.writeNow(generation);
+    backend.writeNow(memtable);
     assert.deepEqual(results(), expected, "in both the backend and the overlay");
     store.dropSealed();
     assert.deepEqual(results(), expected);
   });
 
-  it("seals a generation only if an entry was applied", () => {
+  it("seals a memtable only if an entry was applied", () => {
     const { store, next, flush } = setUp();
     assert.equal(store.seal(), undefined);
     assert.equal(store.overlayBytes, 0);
@@ -168,9 +168,9 @@ describe("the overlay over the backend", () => {
     assert.equal(store.overlayBytes, 0);
     assert.equal(store.seal(), undefined);
     store.applyMeta([{ bucket: "lease", key: "k", value: bytes("v") }], next(), term);
-    const generation = flush()!;
-    assert.equal(generation.appliedIndex, 2);
-    assert.deepEqual(generation.meta, [{ bucket: "lease", key: "k", value: bytes("v") }]);
+    const memtable = flush()!;
+    assert.equal(memtable.appliedIndex, 2);
+    assert.deepEqual(memtable.meta, [{ bucket: "lease", key: "k", value: bytes("v") }]);
   });
 
   it("neither seals nor exposes an uncommitted transaction", () => {
@@ -262,9 +262,9 @@ describe("the overlay over the backend", () => {
     flush();
     assert.equal(read(), "2");
     put("a", "3");
-    const generation = store.seal()!;
+    const memtable = store.seal()!;
     put("a", "4");
-    backend.writeNow(generation);
+    backend.writeNow(memtable);
     store.dropSealed();
     assert.equal(read(), "4");
     flush();

@@ -1,5 +1,5 @@
 /** The MVCC store. Implements the interface in types.ts with the modules in overlay/, read/ and write/. */
-import type { BackendPosition, BinaryKey, Generation, MetaChange, Version } from "../backend/backend.ts";
+import type { BackendPosition, BinaryKey, MetaChange, SealedMemtable, Version } from "../backend/backend.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -14,9 +14,9 @@ import { errors } from "../errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
-import { keyBytesOf, toKeyValue } from "./overlay/generation.ts";
 import type { CacheLimits, ReadableBackend } from "./overlay/layers.ts";
 import { Layers } from "./overlay/layers.ts";
+import { keyBytesOf, toKeyValue } from "./overlay/memtable.ts";
 import { changesAfter } from "./read/changes.ts";
 import { type EncodedRangeBatches, encodedRange } from "./read/encoded-range.ts";
 import { type FindRequest, type FoundKeys, findKeys } from "./read/find-keys.ts";
@@ -48,7 +48,7 @@ export class MvccStore implements KeyValueStore {
   readonly #pins: ReadPins;
   readonly #keyCount: KeyCount;
   readonly #hashes: SharedHashes;
-  /** The applied index of the last generation that was sealed. */
+  /** The applied index of the last memtable that was sealed. */
   #sealedIndex: RaftIndex;
 
   constructor(options: StoreOptions) {
@@ -257,7 +257,7 @@ export class MvccStore implements KeyValueStore {
     const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
     for (let i = 0; i < keys.length; i++) {
       // Verify the key's row now, so that corruption fails this entry instead of the write of the entire
-      // generation.
+      // memtable.
       layers.metadataWritten(keys[i]!);
       layers.remove(keys[i]!, fromBinaryKey(keys[i]!));
       if (i % 256 === 255) yield;
@@ -330,20 +330,20 @@ export class MvccStore implements KeyValueStore {
 
   /**
    * Writes a member-local metadata row that does not come from the log. It is flushed with the active
-   * generation.
+   * memtable.
    */
   setLocalMeta(change: MetaChange): void {
     this.#layers.active.setMeta(change);
   }
 
-  seal(): Generation | undefined {
+  seal(): SealedMemtable | undefined {
     const layers = this.#layers;
     const { appliedIndex, appliedTerm, revision, compactRevision } = layers;
     if (layers.writing || layers.sealed !== undefined || appliedIndex === this.#sealedIndex) return undefined;
     this.#sealedIndex = appliedIndex;
     const keyCount = this.#keyCount.row();
     if (keyCount) layers.active.setMeta(keyCount);
-    return layers.seal().toBackendGeneration({
+    return layers.seal().toSealed({
       appliedIndex,
       appliedTerm,
       revision,

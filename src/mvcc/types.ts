@@ -1,12 +1,12 @@
 /**
- * The interface that `mvcc` provides to `server` and `rpc`. DESIGN.md explains the overlay, generations and
+ * The interface that `mvcc` provides to `server` and `rpc`. DESIGN.md explains the overlay, memtables and
  * watchers.
  *
  * The module uses no clocks, files or promises. Operations that may touch many keys return `Steps` (see
  * lib/steps.ts); single-key operations are plain calls.
  */
 
-import type { BackendPosition, BinaryKey, Generation, MetaChange, Version } from "../backend/backend.ts";
+import type { BackendPosition, BinaryKey, MetaChange, SealedMemtable, Version } from "../backend/backend.ts";
 import type { BackendCorruptError } from "../backend/errors.ts";
 import type {
   DeleteRangeRequest,
@@ -167,7 +167,7 @@ export interface KeyValueStore {
   /**
    * The oldest revision that a read, a watcher or the overlay currently needs from the backend. The backend
    * must not be physically compacted beyond it. With no reads in progress, it is the last revision of the
-   * last dropped generation.
+   * last dropped memtable.
    */
   readonly oldestReadRevision: Revision;
   /** Unpins reads below revision `before`. Each fails with ErrCompacted if it still needs a compacted revision. */
@@ -209,7 +209,7 @@ export interface KeyValueStore {
   applyCompaction(revision: Revision, index: RaftIndex, term: Term): void;
   /** Raises the revision to `revision`, which must be higher, and compacts there. No key changes. */
   applyRevisionJump(revision: Revision, index: RaftIndex, term: Term): void;
-  /** Writes other modules' metadata rows. They go into the same generation as the keys of the same entry. */
+  /** Writes other modules' metadata rows. They go into the same memtable as the keys of the same entry. */
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void;
   /** Advances the applied index for an entry that has no effect on the store. */
   applyNothing(index: RaftIndex, term: Term): void;
@@ -219,17 +219,17 @@ export interface KeyValueStore {
   readMeta(bucket: string): Steps<Map<string, Uint8Array>>;
 
   /**
-   * Bytes held by both overlay generations. Above the limit, the server stops proposing until a flush
+   * Bytes held by both overlay memtables. Above the limit, the server stops proposing until a flush
    * completes. Never 0 while there is something to seal, even if that is only an applied index or a compact
    * revision.
    */
   readonly overlayBytes: number;
   /**
-   * Seals the active generation and returns it for writing to the backend; call `dropSealed` after that
-   * write. Returns undefined if nothing was applied since the last seal, if another generation is still being
+   * Seals the active memtable and returns it for writing to the backend; call `dropSealed` after that
+   * write. Returns undefined if nothing was applied since the last seal, if another memtable is still being
    * written, or if a transaction is in progress (`writeInProgress`; retry when it has finished).
    */
-  seal(): Generation | undefined;
+  seal(): SealedMemtable | undefined;
   dropSealed(): void;
   /** The combined position of overlay and backend. */
   readonly position: BackendPosition;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { newWal, recordingWal, startTestServer, testSettings } from "../../test/support/test-server.ts";
-import type { Generation } from "../backend/backend.ts";
+import type { SealedMemtable } from "../backend/backend.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import type { RequestOp } from "../codec/kv.ts";
@@ -52,7 +52,7 @@ describe("single-member server", () => {
 
   it("does not bootstrap if the store has data but the WAL is missing", async () => {
     const backend = new MemoryBackend();
-    await backend.write(new HistoryBuilder().put("a", "1").generation());
+    await backend.write(new HistoryBuilder().put("a", "1").memtable());
     await assert.rejects(startTestServer({ backend }), /its WAL is missing from its directory: .*--wal-dir/);
   });
 
@@ -368,13 +368,13 @@ describe("server shutdown", () => {
   it("completes even if the store cannot be written", async () => {
     class FullBackend extends MemoryBackend {
       isFull = false;
-      override write(generation: Generation): Promise<void> {
-        return this.isFull ? Promise.reject(new Error("no space left")) : super.write(generation);
+      override write(memtable: SealedMemtable): Promise<void> {
+        return this.isFull ? Promise.reject(new Error("no space left")) : super.write(memtable);
       }
     }
     const backend = new FullBackend({});
     // These limits defer all backend writes until shutdown.
-    const storeLimits = { generationBytes: 1e6, generationDelayMs: 1e9, overlayBytesMax: 1e7 };
+    const storeLimits = { memtableBytes: 1e6, memtableDelayMs: 1e9, overlayBytesMax: 1e7 };
     const test = await startTestServer({ backend, settings: { ...testSettings, storeLimits } });
     await test.pass(200);
     backend.isFull = true;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { startTestServer } from "../../test/support/test-server.ts";
-import type { Generation } from "../backend/backend.ts";
+import type { SealedMemtable } from "../backend/backend.ts";
 import { BackendIoError } from "../backend/errors.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { errors } from "../errors/table.ts";
@@ -14,8 +14,8 @@ class FullBackend extends MemoryBackend {
   isFull = false;
   failedWrites = 0;
 
-  override write(generation: Generation): Promise<void> {
-    if (!this.isFull) return super.write(generation);
+  override write(memtable: SealedMemtable): Promise<void> {
+    if (!this.isFull) return super.write(memtable);
     this.failedWrites++;
     return Promise.reject(new BackendIoError("store.db", "no space left on the disk", true));
   }

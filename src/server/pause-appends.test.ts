@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer, testSettings } from "../../test/support/test-server.ts";
-import type { Generation } from "../backend/backend.ts";
+import type { SealedMemtable } from "../backend/backend.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { noPeers } from "./peers.ts";
 
@@ -19,9 +19,9 @@ class HeldBackend extends MemoryBackend {
     this.#gate = undefined;
   }
 
-  override async write(generation: Generation): Promise<void> {
+  override async write(memtable: SealedMemtable): Promise<void> {
     await this.#gate?.promise;
-    return super.write(generation);
+    return super.write(memtable);
   }
 }
 

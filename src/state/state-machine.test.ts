@@ -14,7 +14,7 @@ import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 
 const settings = {
-  storeLimits: { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 },
+  storeLimits: { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 },
   snapshotCount: 100,
   cacheBytes: 0,
   rowCacheBytes: 0,

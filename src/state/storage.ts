@@ -24,7 +24,7 @@ import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
 
 export interface StorageSettings {
   readonly storeLimits: StoreWriterLimits;
-  /** `--snapshot-count`: the maximum number of entries in one generation. */
+  /** `--snapshot-count`: the maximum number of entries in one memtable. */
   readonly snapshotCount: number;
   /** If undefined, compaction does not sleep between batches. */
   readonly compactionPace?: CompactionPaceSettings | undefined;
@@ -52,7 +52,7 @@ export interface StorageOptions {
   readonly onBackpressure: (isOn: boolean) => void;
   /** Called when all entries up to `index` are in the backend. */
   readonly onWritten: (index: RaftIndex) => void;
-  /** Corruption has stopped a compaction, or the write of a generation and therefore of all later ones. */
+  /** Corruption has stopped a compaction, or the write of a memtable and therefore of all later ones. */
   readonly onCorruptWrite: (error: BackendCorruptError, retry: Retry, what: "write" | "compaction") => void;
   readonly onFatal: (error: Error) => void;
 }

@@ -6,7 +6,7 @@ import { RecordingSink } from "../mvcc/testing/recording-sink.ts";
 import { bytes, putRequest } from "../mvcc/testing/requests.ts";
 import { requestKinds } from "../requests/all-kinds.ts";
 
-const storeLimits = { generationBytes: 1e8, generationDelayMs: 1e6, overlayBytesMax: 1e9 };
+const storeLimits = { memtableBytes: 1e8, memtableDelayMs: 1e6, overlayBytesMax: 1e9 };
 const start = () => startTestServer({ settings: { ...testSettings, storeLimits } });
 
 /** Opens a stream with `count` watchers of the key "a". */

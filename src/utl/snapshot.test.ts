@@ -52,7 +52,7 @@ async function sourceStore(): Promise<MemoryBackend> {
   maker.meta("members_removed", "bbbb", "removed");
   maker.meta("meta", "confState", '{"voters":[43690],"auto_leave":false}');
   maker.meta("cluster", "clusterVersion", "3.7.0");
-  await backend.write(maker.generation());
+  await backend.write(maker.memtable());
   return backend;
 }
 

@@ -71,7 +71,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
   maker.meta("members", "2a", '{"id":42,"peerURLs":["http://m:2380"],"name":"m"}');
   maker.meta("meta", "confState", confState ?? '{"voters":[42],"auto_leave":false}');
   await backend.write({
-    ...maker.generation(),
+    ...maker.memtable(),
     appliedIndex: applied as RaftIndex,
     appliedTerm: appliedTerm as Term,
   });
@@ -217,9 +217,9 @@ describe("utl defrag", () => {
     const backend = await openBackend({ kind: "sqlite", dir: store });
     const maker = new HistoryBuilder();
     // Skip the history that the backend already contains.
-    fillHistory(maker).generation();
+    fillHistory(maker).memtable();
     for (let i = 0; i < 50; i++) maker.put(`filler/${i}`, "y");
-    const last = { ...maker.generation(), appliedIndex: 7 as RaftIndex, appliedTerm: term };
+    const last = { ...maker.memtable(), appliedIndex: 7 as RaftIndex, appliedTerm: term };
     const compactRevision = last.revision;
     await backend.write({ ...last, compactRevision });
     await backend.compact(compactRevision);

@@ -240,8 +240,8 @@ export class Simulation {
       strictReconfigCheck: random.chance(0.3),
       ...(this.#changesHistory ? { watchProgressIntervalMs: 300 } : {}),
       storeLimits: {
-        generationBytes: 200 + random.below(4_000),
-        generationDelayMs: 10 + random.below(200),
+        memtableBytes: 200 + random.below(4_000),
+        memtableDelayMs: 10 + random.below(200),
         overlayBytesMax: 4_000 + random.below(20_000),
       },
     };

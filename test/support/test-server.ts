@@ -68,7 +68,7 @@ export const testSettings: RaftServerSettings = {
   maxRequestBytes: 1_572_864,
   maxTxnOps: 128,
   quotaBackendBytes: 0,
-  storeLimits: { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 },
+  storeLimits: { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 },
   logBytesMax: 1_000_000,
   cacheBytes: 10_000,
   rowCacheBytes: 50_000,

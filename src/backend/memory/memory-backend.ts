@@ -13,12 +13,12 @@ import type {
   BinaryKey,
   CompactionPace,
   CompactionProgress,
-  Generation,
   KeyMetadata,
   KeySpan,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
+  SealedMemtable,
   Version,
   VersionSize,
 } from "../backend.ts";
@@ -161,10 +161,10 @@ export class MemoryBackend implements Backend {
     return take(this.#meta.get(bucket), after, limit, (key, value) => ({ key, value }));
   }
 
-  write(generation: Generation): Promise<void> {
+  write(memtable: SealedMemtable): Promise<void> {
     if (this.#closed) return Promise.reject(new BackendClosedError());
     // After a failure, all later writes fail with the same error.
-    const written = this.#writes.then(() => this.#write(generation));
+    const written = this.#writes.then(() => this.#write(memtable));
     this.#writes = written;
     return written;
   }
@@ -202,10 +202,10 @@ export class MemoryBackend implements Backend {
     this.#closed = false;
   }
 
-  async #write(generation: Generation): Promise<void> {
+  async #write(memtable: SealedMemtable): Promise<void> {
     // Always yield first, so that callers cannot depend on small writes being synchronous.
     await this.#pause();
-    const { versions, meta, revision, appliedIndex, appliedTerm, compactRevision } = generation;
+    const { versions, meta, revision, appliedIndex, appliedTerm, compactRevision } = memtable;
     let last: { modRevision: number; sub: number } = {
       modRevision: this.#position.revision,
       sub: Number.POSITIVE_INFINITY,

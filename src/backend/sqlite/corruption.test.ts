@@ -179,7 +179,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
   const known = new Map<number, Expected>();
   const expectedAt = ({ position: { appliedIndex } }: SqliteBackend): Expected => {
     const model = new KnownHistory(history).modelAt(appliedIndex);
-    assert.ok(model, `applied index ${appliedIndex} is not a generation boundary`);
+    assert.ok(model, `applied index ${appliedIndex} is not a memtable boundary`);
     const expected = known.get(appliedIndex) ?? expectedOf(model);
     known.set(appliedIndex, expected);
     return expected;
@@ -206,7 +206,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
     assert.deepEqual((await checkStore(copy)).problems, []);
   });
 
-  it(`recovers complete generations after a truncation or bit flip (seed ${seed})`, async () => {
+  it(`recovers complete memtables after a truncation or bit flip (seed ${seed})`, async () => {
     const random = new Prng(seed);
     const length = readFileSync(join(dir, `${fileName}-wal`)).length;
     const positions = new Set<number>();
@@ -226,7 +226,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
         throw new Error(`seed ${seed}, run ${run}: offset ${offset} of ${length}`, { cause: error });
       }
     }
-    assert.ok(positions.size > 5, "too few distinct generations were recovered");
+    assert.ok(positions.size > 5, "too few distinct memtables were recovered");
   });
 });
 
@@ -239,7 +239,7 @@ describe("a corrupt superseded version", () => {
       // The latest version of "a" is a milestone.
       for (let i = 0; i <= 8; i++) builder.put("a", `${i}`);
       builder.put("b").compactTo(builder.revision);
-      await store.write(builder.generation());
+      await store.write(builder.memtable());
       await store.compact(builder.revision as Revision);
       await store.close();
       const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
@@ -248,7 +248,7 @@ describe("a corrupt superseded version", () => {
       db.close();
       store = await openLocally(dir);
       builder.put("a", "new").put("c").compactTo(builder.revision);
-      await store.write(builder.generation());
+      await store.write(builder.memtable());
       assert.deepEqual(await store.compact(builder.revision as Revision), { removed: 1 });
       await store.close();
       assert.deepEqual((await checkStore(dir)).problems, []);
@@ -272,26 +272,26 @@ describe("a full disk", () => {
     const generator = new KnownHistory(history);
     let failed: unknown;
     let applied = 0;
-    let generation = generator.next();
+    let memtable = generator.next();
     for (let i = 0; i < 100; i++) {
-      failed = await store.write(generation).then(
+      failed = await store.write(memtable).then(
         () => undefined,
         (error: unknown) => error,
       );
       if (failed) break;
-      applied = generation.appliedIndex;
-      generation = generator.next();
+      applied = memtable.appliedIndex;
+      memtable = generator.next();
     }
     assert.ok(failed instanceof BackendIoError && failed.diskFull, String(failed));
     assert.match(failed.message, /no space left/);
     assert.ok(applied > 0);
-    await assert.rejects(store.write(generation), /no space left/);
+    await assert.rejects(store.write(memtable), /no space left/);
     await store.sync();
     assert.equal(store.durable.appliedIndex, applied);
     compareWith(store, expectedOf(new KnownHistory(history).modelAt(applied)!));
     file!.exec("PRAGMA max_page_count = 100000");
-    await store.write(generation);
-    const expected = expectedOf(new KnownHistory(history).modelAt(generation.appliedIndex)!);
+    await store.write(memtable);
+    const expected = expectedOf(new KnownHistory(history).modelAt(memtable.appliedIndex)!);
     assert.equal(store.position.revision, expected.revision);
     compareWith(store, expected);
     await store.close();
@@ -308,16 +308,16 @@ describe("a full disk", () => {
     const store = await openLocally(dir, { pageSize }, (driver) => failingVacuums(driver, () => isFull));
     const builder = new HistoryBuilder();
     for (let i = 0; i < 2000; i++) builder.put(`k${i % 100}`, "value ".repeat(50));
-    await store.write(builder.generation());
+    await store.write(builder.memtable());
     builder.compactTo(builder.revision);
-    await store.write(builder.generation());
+    await store.write(builder.memtable());
     await store.compact(builder.revision as Revision);
     const before = store.sizes();
     assert.ok(before.inUseBytes < before.totalBytes / 2);
     await assert.rejects(store.defragment(), (error) => error instanceof BackendIoError && error.diskFull);
     // Other processes change the disk's free space.
     assert.deepEqual({ ...store.sizes(), spareBytes: 0 }, { ...before, spareBytes: 0 });
-    await store.write(builder.put("after").generation());
+    await store.write(builder.put("after").memtable());
     isFull = false;
     await store.defragment();
     const { totalBytes, inUseBytes } = store.sizes();

@@ -77,7 +77,7 @@ async function inspect(dir: string, acknowledged: Acknowledged, before: number):
     );
     assert.ok(compactedRevision <= compactRevision);
     const model = new KnownHistory({ ...crashHistory, seed }).modelAt(appliedIndex);
-    assert.ok(model, `applied index ${appliedIndex} is not a generation boundary`);
+    assert.ok(model, `applied index ${appliedIndex} is not a memtable boundary`);
     const expected = expectedOf(model);
     compareWith(store, expected);
     compareCounts(store, expected);

@@ -26,7 +26,7 @@ const sizeOnDisk = (dir: string) => sizeOf(dir, "store.db") + sizeOf(dir, "store
 async function compactAll(store: Backend, history: HistoryBuilder): Promise<void> {
   // A tombstone at the compact revision would be kept.
   history.put("last");
-  await store.write(history.compactTo(history.revision).generation());
+  await store.write(history.compactTo(history.revision).memtable());
   await store.compact(history.revision as Revision);
 }
 
@@ -48,7 +48,7 @@ for (const { name, count, keyBytes, valueBytes, lease } of shapes) {
     );
     for (const [i, key] of keys.entries()) {
       history.put(key, "".padEnd(random.pick(valueBytes), key), lease);
-      if (i % 200 === 0) await store.write(history.generation());
+      if (i % 200 === 0) await store.write(history.memtable());
     }
     await compactAll(store, history);
     const before = store.sizes().totalBytes;
@@ -60,7 +60,7 @@ for (const { name, count, keyBytes, valueBytes, lease } of shapes) {
     const defragmented = store.defragment(true).finally(() => {
       isRunning = false;
     });
-    for (let i = 0; isRunning; i++) await store.write(history.put(keys[(2 * i) % count]!).generation());
+    for (let i = 0; isRunning; i++) await store.write(history.put(keys[(2 * i) % count]!).memtable());
     await defragmented;
 
     for (const file of readdirSync(dir)) {
@@ -137,7 +137,7 @@ it("keeps both files together within the quota when the size of the values chang
       for (let bytes = 0; bytes < 80_000; bytes += valueBytes) {
         history.put(`${round}/${count++}`, "v".repeat(valueBytes));
       }
-      await store.write(history.generation());
+      await store.write(history.memtable());
       const size = Math.max(sizeOnDisk(dir), store.sizes().totalBytes);
       assert.ok(size <= quotaBytes, `${size} bytes in round ${round}`);
     }

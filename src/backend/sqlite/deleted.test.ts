@@ -60,7 +60,7 @@ describe("a range of mostly deleted keys", () => {
     };
     const note = () => states.push({ at: rev(builder.revision), live: new Map(live) });
     const write = async () => {
-      await store.write(builder.generation());
+      await store.write(builder.memtable());
       note();
     };
     for (let i = 0; i < keyCount; i++) put(name(i), `first ${i}`, i % 50 === 0 ? 3n : 0n);
@@ -163,12 +163,12 @@ it("visits no old tombstones at the latest revision or shortly before it", async
   // Long keys, so that there are more deletions than the backend keeps in memory.
   const long = (i: number) => name(i).padEnd(900, "-");
   for (let i = 0; i < keyCount; i++) builder.put(long(i));
-  await store.write(builder.generation());
+  await store.write(builder.memtable());
   const allLive = rev(builder.revision);
   for (let i = 0; i < keyCount; i++) if (i % 400 !== 399) builder.delete(long(i));
-  await store.write(builder.generation());
+  await store.write(builder.memtable());
   const earlier = rev(builder.revision);
-  await store.write(builder.delete(long(399)).put(long(5)).put(long(6)).delete(long(6)).generation());
+  await store.write(builder.delete(long(399)).put(long(5)).put(long(6)).delete(long(6)).memtable());
   const liveAt = [
     { atRevision: earlier, keys: [399, 799, 1199, 1599].map(long) },
     { atRevision: rev(builder.revision), keys: [5, 799, 1199, 1599].map(long) },

@@ -7,7 +7,7 @@
  */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../runtime/sqlite.ts";
-import { type BinaryKey, type Generation, type KeySpan, spanAfter } from "../backend.ts";
+import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "../backend.ts";
 import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { lastSub, type PastReader, pastVisitsMax } from "./past.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
@@ -82,8 +82,8 @@ export class DeletedReader {
     this.#recordedRevision = revision;
   }
 
-  /** Records the deletions of a generation before it is written. A retried generation is ignored. */
-  record({ versions, revision }: Generation): void {
+  /** Records the deletions of a memtable before it is written. A retried memtable is ignored. */
+  record({ versions, revision }: SealedMemtable): void {
     if (revision <= this.#recordedRevision) return;
     this.#recordedRevision = revision;
     const added: Deletion[] = [];

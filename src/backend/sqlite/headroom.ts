@@ -5,7 +5,7 @@
  */
 import type { SqliteDatabase } from "../../runtime/sqlite.ts";
 import { isCorrupt } from "./failures.ts";
-import type { GenerationReader } from "./generation-buffer.ts";
+import type { MemtableReader } from "./memtable-buffer.ts";
 
 /** Deleting a key takes `copies` times its length plus `rowBytes`. */
 const [copies, rowBytes] = [4, 32];
@@ -21,13 +21,13 @@ export class Headroom {
     this.#db = db;
   }
 
-  /** Call after a generation is committed. */
-  written(generation: GenerationReader): void {
-    if (generation.isImport) this.#keyBytes = undefined;
+  /** Call after a memtable is committed. */
+  written(memtable: MemtableReader): void {
+    if (memtable.isImport) this.#keyBytes = undefined;
     if (this.#keyBytes === undefined) return;
-    for (let row = 0; row < generation.rowCount; row++) {
-      const version = generation.version(row);
-      if (version <= 1) this.#keyBytes += (version === 0 ? -1 : 1) * (generation.key(row).length + rowBytes);
+    for (let row = 0; row < memtable.rowCount; row++) {
+      const version = memtable.version(row);
+      if (version <= 1) this.#keyBytes += (version === 0 ? -1 : 1) * (memtable.key(row).length + rowBytes);
     }
     // The count may have stopped at the limit.
     if (this.#keyBytes < 0) this.#keyBytes = undefined;

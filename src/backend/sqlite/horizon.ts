@@ -2,7 +2,7 @@
  * The main thread's view of the writer's progress. The database may be anywhere between the last acknowledged
  * write and the last submitted one.
  */
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import type { State } from "./state.ts";
 
 export class Horizon {
@@ -25,10 +25,10 @@ export class Horizon {
     this.nextSeq = state.next_seq;
   }
 
-  submitted(generation: Generation): void {
-    this.compactRevision = Math.max(this.compactRevision, generation.compactRevision);
-    this.submittedRevision = Math.max(this.submittedRevision, generation.revision);
-    this.nextSeq += generation.versions.length;
+  submitted(memtable: SealedMemtable): void {
+    this.compactRevision = Math.max(this.compactRevision, memtable.compactRevision);
+    this.submittedRevision = Math.max(this.submittedRevision, memtable.revision);
+    this.nextSeq += memtable.versions.length;
   }
 
   written(state: State): void {

@@ -1,6 +1,6 @@
 /**
  * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
- * order, so updating `cur` per generation would rewrite pages across the whole table. Instead, the latest
+ * order, so updating `cur` per memtable would rewrite pages across the whole table. Instead, the latest
  * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
  * the import completes.
  *
@@ -11,9 +11,9 @@ import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leasedChecksum } from "./checksums.ts";
-import type { GenerationReader } from "./generation-buffer.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { KeyTableWriter } from "./key-tables.ts";
+import type { MemtableReader } from "./memtable-buffer.ts";
 import { isMilestone, type KeyTableName, tableOf } from "./schema.ts";
 import { keyName } from "./verify-row.ts";
 
@@ -77,15 +77,15 @@ export class ImportWriter {
   }
 
   /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
-  add(generation: GenerationReader, row: number, seq: number): Link {
-    const key = generation.keyText(row);
+  add(memtable: MemtableReader, row: number, seq: number): Link {
+    const key = memtable.keyText(row);
     let slot = this.#slots.get(key);
     let link: Link;
     if (slot === undefined) {
       slot = this.#slots.size;
       assert(slot < this.#keysMax, "sqlite: the import buffer is full");
       this.#storedIn.push(undefined);
-      link = this.#known === undefined ? noLink : this.#stored(this.#known, generation.key(row), slot);
+      link = this.#known === undefined ? noLink : this.#stored(this.#known, memtable.key(row), slot);
       this.#slots.set(key, slot);
       this.#keyBytes += key.length;
     } else {
@@ -93,13 +93,13 @@ export class ImportWriter {
       link = { prev: this.#numbers[at + seqAt]!, chain: this.#numbers[at + chainAt]! + 1 };
     }
     const at = slot * columns;
-    this.#numbers[at + mainAt] = generation.main(row);
-    this.#numbers[at + createAt] = generation.createRevision(row);
-    this.#numbers[at + versionAt] = generation.version(row);
-    this.#numbers[at + subAt] = generation.sub(row);
+    this.#numbers[at + mainAt] = memtable.main(row);
+    this.#numbers[at + createAt] = memtable.createRevision(row);
+    this.#numbers[at + versionAt] = memtable.version(row);
+    this.#numbers[at + subAt] = memtable.sub(row);
     this.#numbers[at + seqAt] = seq;
     this.#numbers[at + chainAt] = link.chain;
-    const lease = generation.lease(row);
+    const lease = memtable.lease(row);
     if (lease !== null) this.#leases.set(slot, lease);
     else this.#leases.delete(slot);
     if (isMilestone(link.chain)) this.#milestones.push({ key, seq });

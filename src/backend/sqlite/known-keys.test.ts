@@ -28,7 +28,7 @@ it("the key filter has no false negatives", {
       // Delete some keys as well.
       if (i % 7 === 0) builder.delete(keys[random.below(keys.length)]!);
     }
-    await store.write(builder.generation());
+    await store.write(builder.memtable());
   };
   const check = () => {
     const { revision } = store.position;
@@ -65,7 +65,7 @@ it("no key is missed while the filter is rebuilt for a growing file", { timeout:
     const first = created;
     created += 10 + random.below(10 + 4 * round);
     for (let i = first; i < created; i++) builder.put(`key ${i}`, "value");
-    await store.write(builder.generation());
+    await store.write(builder.memtable());
     for (let i = first; i < created; i++) {
       assert.equal(store.latestMetadata(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
     }

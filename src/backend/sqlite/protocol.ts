@@ -28,7 +28,7 @@ export type Request =
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
 
-/** Writes the generation in a shared buffer. `buffer` is sent only if it replaces the one in `slot`. */
+/** Writes the memtable in a shared buffer. `buffer` is sent only if it replaces the one in `slot`. */
 export interface SharedWrite {
   readonly kind: "shared write";
   readonly slot: number;

@@ -31,7 +31,7 @@ import { parseReference, ValueReader } from "./value-file.ts";
 import { isMetadataIntact, keyName } from "./verify-row.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
-const generationBytes = 4 * 1024 * 1024;
+const memtableBytes = 4 * 1024 * 1024;
 const rowOverheadBytes = 100;
 /** Maximum number of keys listed for unidentified rows. */
 const keysListedMax = 100;
@@ -133,7 +133,7 @@ export class Salvage {
     let [copied, values] = [0, 0];
     for (const { row, value } of this.#merged(replacements)) {
       const last = versions.at(-1);
-      if (last !== undefined && sizeBytes >= generationBytes && last.modRevision < row.main) {
+      if (last !== undefined && sizeBytes >= memtableBytes && last.modRevision < row.main) {
         await target.write({ ...empty, meta: [], versions, revision: last.modRevision, isImport: true });
         [versions, sizeBytes] = [[], 0];
       }

@@ -28,26 +28,26 @@ async function changed(name: string, change: Change) {
   const history = new HistoryBuilder();
   for (let n = 0; n < 400; n++) history.put(keyOf(n), "old").meta("authUsers", keyOf(n), "old".repeat(20));
   let backend = await open(dir);
-  await backend.write(history.generation());
+  await backend.write(history.memtable());
   await backend.close();
   const staleFile = readFileSync(join(dir, "store.db"));
   backend = await open(dir);
   await change(history, backend);
   await backend.close();
   backend = await open(dir);
-  await backend.write(history.put(keyOf(399), "latest").generation());
+  await backend.write(history.put(keyOf(399), "latest").memtable());
   return { dir, backend, staleFile };
 }
 
 const changes: Record<string, Change> = {
-  "an overwritten key": (history, backend) => backend.write(history.put(keyOf(7), "new").generation()),
+  "an overwritten key": (history, backend) => backend.write(history.put(keyOf(7), "new").memtable()),
   "a changed user": (history, backend) =>
-    backend.write(history.meta("authUsers", keyOf(7), "new".repeat(20)).generation()),
+    backend.write(history.meta("authUsers", keyOf(7), "new".repeat(20)).memtable()),
   "a deleted and compacted key": async (history, backend) => {
     history.delete(keyOf(7)).put(keyOf(398), "new");
-    const generation = history.compactTo(history.revision).generation();
-    await backend.write(generation);
-    await backend.compact(generation.revision);
+    const memtable = history.compactTo(history.revision).memtable();
+    await backend.write(memtable);
+    await backend.compact(memtable.revision);
   },
 };
 
@@ -111,7 +111,7 @@ it("opens a consistent copy that has a corrupt row, and detects it when it is re
     history.put("large", `${" ".repeat(1000)}intact${" ".repeat(1000)}`);
     // Fill the row's page, so that the next transaction does not put an intact copy of it into the -wal file.
     for (let n = 0; n < 4; n++) history.put("filler", " ".repeat(2000));
-    return backend.write(history.generation());
+    return backend.write(history.memtable());
   });
   const copy = `${dir} copy`;
   cpSync(dir, copy, { recursive: true });

@@ -42,7 +42,7 @@ it("makes its files accessible only to the owner", async () => {
   if (process.platform === "win32") return; // no POSIX permissions
   const dir = join(tempDir, "private");
   const store = await openSqliteBackend({ dir });
-  await store.write(new HistoryBuilder().put("secret").generation());
+  await store.write(new HistoryBuilder().put("secret").memtable());
   assert.equal(statSync(dir).mode & 0o777, 0o700);
   for (const file of readdirSync(dir)) assert.equal(statSync(join(dir, file)).mode & 0o777, 0o600, file);
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
@@ -56,8 +56,8 @@ it("preserves error types across threads", async () => {
   for (let i = 0; i < 400; i++) builder.put(`k${i}`, new Uint8Array(1000));
   const isFull = (error: unknown) =>
     error instanceof BackendIoError && error.diskFull && error.file === store.file;
-  await assert.rejects(store.write(builder.generation()), isFull);
-  await assert.rejects(store.write(builder.put("k").generation()), isFull);
+  await assert.rejects(store.write(builder.memtable()), isFull);
+  await assert.rejects(store.write(builder.put("k").memtable()), isFull);
   assert.equal(store.position.revision, 1);
   await store.close();
 
@@ -124,16 +124,16 @@ it("fails a write that the read connection cannot see", async () => {
     },
   }));
   const builder = new HistoryBuilder();
-  await store.write(builder.put("a").generation());
+  await store.write(builder.put("a").memtable());
   // An open transaction keeps its old snapshot.
   reader!.exec("BEGIN");
   assert.equal(store.versionAt("a", 2 as Revision)?.version, 1);
   await assert.rejects(
-    store.write(builder.delete("a").generation()),
+    store.write(builder.delete("a").memtable()),
     /revision 3 was written, but the read connection sees revision 2/,
   );
   reader!.exec("COMMIT");
-  await store.write(builder.put("b").generation());
+  await store.write(builder.put("b").memtable());
   await store.close();
 });
 
@@ -144,7 +144,7 @@ it("reports a reader that blocks checkpoints, and keeps writing and restarts mea
   const builder = new HistoryBuilder();
   const write = async (store: SqliteBackend) => {
     for (let i = 0; i < 20; i++) builder.put(`k${i}`, new Uint8Array(1000));
-    await store.write(builder.generation());
+    await store.write(builder.memtable());
     // The reply follows the checkpoint after the write.
     await store.sync();
   };
@@ -175,12 +175,12 @@ it("becomes a regular durable store after a bulk load", async () => {
   const dir = mkdtempSync(join(tempDir, "filling-"));
   const store = await openSqliteBackend({ dir, isBulkLoad: true });
   const builder = new HistoryBuilder().put("a").put("b");
-  await store.write({ ...builder.generation(), isImport: true, importContinues: true });
-  await store.write({ ...builder.put("a").generation(), isImport: true });
+  await store.write({ ...builder.memtable(), isImport: true, importContinues: true });
+  await store.write({ ...builder.put("a").memtable(), isImport: true });
   assert.ok(!readdirSync(dir).includes(`${fileName}-wal`));
   await store.sync();
   assert.deepEqual(store.durable, store.position);
-  await store.write(builder.put("c").generation());
+  await store.write(builder.put("c").memtable());
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
@@ -190,11 +190,8 @@ it("becomes a regular durable store after a bulk load", async () => {
 it("rejects a regular write during an import", async () => {
   const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isBulkLoad: true });
   const builder = new HistoryBuilder().put("a");
-  await store.write({ ...builder.generation(), isImport: true, importContinues: true });
-  await assert.rejects(
-    store.write(builder.put("b").generation()),
-    /regular write during an unfinished import/,
-  );
+  await store.write({ ...builder.memtable(), isImport: true, importContinues: true });
+  await assert.rejects(store.write(builder.put("b").memtable()), /regular write during an unfinished import/);
   await store.close();
 });
 
@@ -202,7 +199,7 @@ it("throws from historySizes on an out-of-order row", async () => {
   const dir = mkdtempSync(join(tempDir, "lengths-"));
   const builder = new HistoryBuilder().put("a").put("b").put("c").put("d");
   const store = await openSqliteBackend({ dir });
-  await store.write(builder.generation());
+  await store.write(builder.memtable());
   await store.close();
   const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
   const rowOfC = "WHERE seq = 3";

@@ -20,7 +20,6 @@ import type {
   CompactionProgress,
   CorruptionJournal,
   DigestedVersion,
-  Generation,
   HistoryContent,
   HistoryPosition,
   HistoryPrefetcher,
@@ -30,6 +29,7 @@ import type {
   ScanOptions,
   ScanPart,
   ScanPartOptions,
+  SealedMemtable,
   Version,
   VersionSize,
 } from "../backend.ts";
@@ -298,19 +298,19 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#lists.meta(bucket, after, limit));
   }
 
-  async write(generation: Generation): Promise<void> {
+  async write(memtable: SealedMemtable): Promise<void> {
     if (this.#closed) throw new BackendClosedError();
-    this.#horizon.submitted(generation);
-    this.#deleted.record(generation);
+    this.#horizon.submitted(memtable);
+    this.#deleted.record(memtable);
     this.#transaction.end();
-    await this.#client.write(generation);
+    await this.#client.write(memtable);
     this.#transaction.end();
-    // The generation is written, so the caller must not see a failed read and repeat it.
+    // The memtable is written, so the caller must not see a failed read and repeat it.
     if (!this.#closed && !this.#isBulkLoad) unlessCorrupt(() => this.#assertReadable());
     this.#catchUp();
     const { inUseBytes } = this.sizes();
     // Imported keys are not in `cur` until the import completes.
-    if (!generation.importContinues && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
+    if (!memtable.importContinues && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
   }
 
   #collectKeys(bytesInUse: number): void {
@@ -329,7 +329,7 @@ export class SqliteBackend implements Backend {
   }
 
   /**
-   * The overlay drops a generation once it is written. If the read connection still saw the old snapshot, as
+   * The overlay drops a memtable once it is written. If the read connection still saw the old snapshot, as
    * it does while a statement is open, reads would silently be stale.
    */
   #assertReadable(): void {

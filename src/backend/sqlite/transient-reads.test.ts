@@ -50,7 +50,7 @@ it("no operation fails or reports corruption if any one statement fails", { time
     statements = 0;
     disk.fails = () => statements++ === bad;
     const history = new HistoryBuilder().put("a", large("x")).put("a", large("y"));
-    await store.write({ ...history.generation(), compactRevision: 3 as Revision });
+    await store.write({ ...history.memtable(), compactRevision: 3 as Revision });
     await store.compact(3 as Revision);
     await store.defragment();
     assert.equal(latest(store, "a"), large("y"));
@@ -63,18 +63,18 @@ it("no operation fails or reports corruption if any one statement fails", { time
 it("reads and writes can be repeated after the disk has recovered", async () => {
   const { disk, store } = await openFlaky();
   const history = new HistoryBuilder().put("a", "1");
-  await store.write(history.generation());
+  await store.write(history.memtable());
   const retries: Retry[] = [];
   store.onCorruption((_, retry) => retries.push(retry));
   disk.fails = () => true;
   assert.throws(() => latest(store, "a"), { isUnconfirmed: true });
-  const generation = history.put("a", "2").generation();
-  await assert.rejects(store.write(generation), BackendCorruptError);
+  const memtable = history.put("a", "2").memtable();
+  await assert.rejects(store.write(memtable), BackendCorruptError);
   await assert.rejects(retries[0]!(), BackendCorruptError);
   disk.fails = () => false;
   await store.dropCaches();
   await retries[0]!();
-  await store.write(generation);
+  await store.write(memtable);
   assert.equal(latest(store, "a"), "2");
   await store.close();
 });
@@ -82,7 +82,7 @@ it("reads and writes can be repeated after the disk has recovered", async () => 
 it("defragmentation does not replace a value with what a bad read returned", async () => {
   const { disk, store } = await openFlaky();
   const history = new HistoryBuilder().put("a", large("x")).put("a", large("y"));
-  await store.write({ ...history.generation(), compactRevision: 3 as Revision });
+  await store.write({ ...history.memtable(), compactRevision: 3 as Revision });
   await store.compact(3 as Revision);
   const path = join(disk.dir, "store.values");
   const intact = readFileSync(path, "latin1");

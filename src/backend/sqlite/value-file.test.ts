@@ -43,7 +43,7 @@ const largeValue = (name: string, bytes = 5000) =>
 const latest = (store: Backend, key: string) => store.versionAt(key, store.position.revision)?.value;
 
 async function compactAll(store: Backend, history: HistoryBuilder): Promise<void> {
-  await store.write(history.compactTo(history.revision).generation());
+  await store.write(history.compactTo(history.revision).memtable());
   await store.compact(history.revision as Revision);
 }
 
@@ -66,7 +66,7 @@ it(`reuses freed blocks and defragments completely (seed ${seed})`, { timeout },
       expected.set(key, value);
       usedBytes += padded(value);
     }
-    await store.write(history.generation());
+    await store.write(history.memtable());
     peakBytes = Math.max(peakBytes, usedBytes);
     const { size } = statSync(valuesIn(dir));
     assert.ok(size >= peakBytes && size <= 1.25 * peakBytes, `${size} bytes for a peak of ${peakBytes}`);
@@ -91,7 +91,7 @@ it(`reuses freed blocks and defragments completely (seed ${seed})`, { timeout },
 it("returns the size and digest of a large value without reading it", async () => {
   const store = await openLocally(newDir());
   const value = largeValue("a");
-  await store.write(new HistoryBuilder().put("a", value).put("b", "small").generation());
+  await store.write(new HistoryBuilder().put("a", value).put("b", "small").memtable());
   writeFileSync(valuesIn(dirname(store.file)), "");
   const [large, small] = store.historyDigests(start, 10, 1e6);
   assert.deepEqual([large!.digest!.valueBytes, large!.digest!.crc32c], [5000, crc32c(value)]);
@@ -104,9 +104,9 @@ it("changes the format version with the first large value", async () => {
   const store = await openLocally(newDir());
   const db = openReader(await sqliteDriver(), store.file, 1e6);
   const history = new HistoryBuilder();
-  await store.write(history.put("a", largeValue("a", 2047)).generation());
+  await store.write(history.put("a", largeValue("a", 2047)).memtable());
   assert.equal(pragmaValue(db, "user_version"), 3);
-  await store.write(history.put("a", largeValue("a", 2048)).generation());
+  await store.write(history.put("a", largeValue("a", 2048)).memtable());
   assert.equal(pragmaValue(db, "user_version"), 4);
   db.close();
   await store.close();
@@ -119,14 +119,14 @@ it("overwrites freed blocks only after a sync and after the running read", { tim
   const options = { ...sizes, sync: false, isBulkLoad: false, readEpoch };
   const client = await WorkerClient.start({ file: join(dir, "store.db"), driver: undefined, options });
   const history = new HistoryBuilder().put("a", largeValue("old")).put("a", largeValue("new"));
-  await client.write(history.compactTo(3).generation());
+  await client.write(history.compactTo(3).memtable());
   const epoch = new ReadEpoch(readEpoch);
   epoch.enter();
   // One slice only: a compaction ends with a checkpoint.
   await client.request({ kind: "compact", revision: 3, budgetMs: timeout, rowsMax: 1 });
   const { state: freed, durable } = client.status;
   assert.equal(durable.applied_index, 0);
-  const written = client.write(history.put("b", largeValue("other")).generation());
+  const written = client.write(history.put("b", largeValue("other")).memtable());
   await Promise.race([written, setTimeout(100)]);
   const during = readFileSync(valuesIn(dir), "latin1");
   epoch.leave();
@@ -141,7 +141,7 @@ it("detects a corrupt value, salvages the others, and frees it in a compaction",
   const dir = newDir();
   const history = new HistoryBuilder().put("a", largeValue("a")).put("b", largeValue("b"));
   let store = await openLocally(dir);
-  await store.write(history.generation());
+  await store.write(history.memtable());
   await store.close();
   writeFileSync(valuesIn(dir), readFileSync(valuesIn(dir), "latin1").replace("b is", "c is"), "latin1");
   const error = /a value fails its checksum \(row 2 of log\) in .*store\.values/;
@@ -178,7 +178,7 @@ it("rejects a copy whose value file is from a different time", { timeout }, asyn
   const store = await openLocally(dir);
   await compactAll(store, history);
   const staleValues = readFileSync(valuesIn(dir));
-  await store.write(history.put("b", largeValue("third")).generation());
+  await store.write(history.put("b", largeValue("third")).memtable());
   const [intact, mixed] = [newDir(), newDir()];
   for (const copy of [intact, mixed]) cpSync(dir, copy, { recursive: true });
   await store.close();
@@ -187,14 +187,14 @@ it("rejects a copy whose value file is from a different time", { timeout }, asyn
   await assert.rejects(openSqliteBackend({ dir: mixed }), /copied while the server was running/);
 });
 
-it("releases the blocks of a generation that the database has no space for", async () => {
+it("releases the blocks of a memtable that the database has no space for", async () => {
   const dir = newDir();
   const store = await openLocally(dir, { pagesMax: 30 });
   const history = new HistoryBuilder();
-  await store.write(history.put("kept", largeValue("kept")).generation());
+  await store.write(history.put("kept", largeValue("kept")).memtable());
   history.put("lost", largeValue("lost", 600_000));
   for (let i = 0; i < 200; i++) history.put(`small ${i}`, largeValue("small", 1000));
-  await assert.rejects(store.write(history.generation()), isStoreFull);
+  await assert.rejects(store.write(history.memtable()), isStoreFull);
   assert.equal(statSync(valuesIn(dir)).size, 5120);
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
@@ -205,10 +205,10 @@ it("reports a full disk if the value file cannot grow", async () => {
   const dir = newDir();
   symlinkSync("/dev/full", valuesIn(dir));
   const store = await openLocally(dir);
-  const generation = new HistoryBuilder().put("a", largeValue("a")).generation();
-  await assert.rejects(store.write(generation), isStoreFull);
+  const memtable = new HistoryBuilder().put("a", largeValue("a")).memtable();
+  await assert.rejects(store.write(memtable), isStoreFull);
   // The same position can be retried.
-  await store.write(new HistoryBuilder().put("a", "small").generation());
+  await store.write(new HistoryBuilder().put("a", "small").memtable());
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
 });
@@ -243,12 +243,12 @@ it("uses short extents instead of growing the value file once the disk is full",
   };
   const [history, tooLarge] = [build(), build()];
   await compactAll(store, history);
-  tooLarge.compactTo(tooLarge.revision).generation();
+  tooLarge.compactTo(tooLarge.revision).memtable();
   for (let i = 0; i < 200; i++) tooLarge.put(`small ${i}`, largeValue("small", 1000));
-  const rejected = tooLarge.generation();
+  const rejected = tooLarge.memtable();
   await assert.rejects(store.write(rejected), isStoreFull);
-  const generation = history.put("new", largeValue("new", 4096)).generation();
-  await store.write({ ...generation, appliedIndex: rejected.appliedIndex });
+  const memtable = history.put("new", largeValue("new", 4096)).memtable();
+  await store.write({ ...memtable, appliedIndex: rejected.appliedIndex });
   assert.equal(statSync(valuesIn(dir)).size, 20 * 2048);
   assert.deepEqual(latest(store, "new"), largeValue("new", 4096));
   await store.close();

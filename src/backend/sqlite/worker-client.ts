@@ -1,21 +1,21 @@
 /**
- * The main thread's client for the writer thread. Replies arrive in request order. Generations are passed
+ * The main thread's client for the writer thread. Replies arrive in request order. Memtables are passed
  * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so passing
- * one back and forth caused a garbage collection for almost every generation.
+ * one back and forth caused a garbage collection for almost every memtable.
  */
 import { type LeanWorker, startLeanWorker } from "../../runtime/start-worker.ts";
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
-import { encodeGeneration } from "./generation-buffer.ts";
+import { encodeMemtable } from "./memtable-buffer.ts";
 import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
 
 const workerPath = "backend/sqlite/worker.ts";
-/** Size limits of a shared buffer. A larger generation gets its own buffer, which is transferred. */
+/** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */
 const sharedBytesMin = 64 * 1024;
 const sharedBytesMax = 16 * 1024 * 1024;
 
-/** A generation buffer that both threads keep. It is busy from encoding until the reply. */
+/** A memtable buffer that both threads keep. It is busy from encoding until the reply. */
 interface Slot {
   buffer?: SharedArrayBuffer;
   isBusy: boolean;
@@ -27,7 +27,7 @@ export type SuccessReply = Extract<Reply, { ok: true }>;
 export interface WriterClient {
   /** The status from the last reply. */
   readonly status: WriterStatus;
-  write(generation: Generation): Promise<SuccessReply>;
+  write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
   close(): Promise<void>;
 }
@@ -83,10 +83,10 @@ export class WorkerClient implements WriterClient {
     return client;
   }
 
-  async write(generation: Generation): Promise<SuccessReply> {
+  async write(memtable: SealedMemtable): Promise<SuccessReply> {
     const slot = this.#slots.find(({ isBusy }) => !isBusy);
     const known = slot?.buffer;
-    const buffer = encodeGeneration(generation, (bytes) => {
+    const buffer = encodeMemtable(memtable, (bytes) => {
       if (slot === undefined || bytes > sharedBytesMax) return new ArrayBuffer(bytes);
       if (known !== undefined && known.byteLength >= bytes) return known;
       return new SharedArrayBuffer(2 ** Math.ceil(Math.log2(Math.max(bytes, sharedBytesMin))));

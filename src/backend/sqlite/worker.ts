@@ -26,7 +26,7 @@ let start: WorkerStart;
 
 /** Requests received before the database was open. */
 const pending: Request[] = [];
-/** The generation buffers that are shared with the main thread, by slot. */
+/** The memtable buffers that are shared with the main thread, by slot. */
 const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
 /** As last sent to the main thread. */

@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
-import { GenerationWriter } from "./apply-generation.ts";
+import { MemtableWriter } from "./apply-memtable.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import {
@@ -17,9 +17,9 @@ import {
   syncWal,
 } from "./connection.ts";
 import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
-import { GenerationReader } from "./generation-buffer.ts";
 import { Headroom } from "./headroom.ts";
 import { KeyCollector } from "./known-keys.ts";
+import { MemtableReader } from "./memtable-buffer.ts";
 import { MetaWriter } from "./meta-writer.ts";
 import { PageFile } from "./page-file.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
@@ -59,7 +59,7 @@ export class SqliteWriter {
   readonly file: string;
   readonly #options: WriterOptions;
   readonly #db: SqliteDatabase;
-  readonly #generations: GenerationWriter;
+  readonly #memtables: MemtableWriter;
   readonly #seal: SealWriter;
   readonly #values: ValueWriter;
   readonly #compactor: Compactor;
@@ -85,7 +85,7 @@ export class SqliteWriter {
   #bytesWritten = 0;
   #isCheckpointBlocked = false;
   /**
-   * The generation that failed. Other generations are rejected until it is written, to preserve their order.
+   * The memtable that failed. Other memtables are rejected until it is written, to preserve their order.
    */
   #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
   /** Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting error. */
@@ -115,7 +115,7 @@ export class SqliteWriter {
       };
       const values = new ValueWriter(db, file, meta, { sync: options.sync, beforeReuse });
       this.#values = values;
-      this.#generations = new GenerationWriter(db, file, this.#keys, { meta, values }, options.importKeysMax);
+      this.#memtables = new MemtableWriter(db, file, this.#keys, { meta, values }, options.importKeysMax);
       this.#compactor = new Compactor(db, file, values);
       this.#prefetcher = new LogPrefetchReader(db, file);
       this.#updateState = prepareStateUpdate(db);
@@ -147,32 +147,29 @@ export class SqliteWriter {
     return this.#isCheckpointBlocked;
   }
 
-  /** Total bytes of all generations, excluding the large values that were synced when they were written. */
+  /** Total bytes of all memtables, excluding the large values that were synced when they were written. */
   get bytesWritten(): number {
     return this.#bytesWritten;
   }
 
   write(buffer: ArrayBufferLike): void {
-    const generation = new GenerationReader(buffer);
-    const { appliedIndex } = generation;
+    const memtable = new MemtableReader(buffer);
+    const { appliedIndex } = memtable;
     if (this.#failedWrite !== undefined && this.#failedWrite.appliedIndex !== appliedIndex)
       throw this.#failedWrite.error;
     this.#failedWrite = undefined;
     try {
       // A key is stored in up to three tables.
-      this.#fitQuota(
-        3 * (generation.size - generation.largeValueBytes),
-        generation.largeValueBlocks * blockBytes,
-      );
+      this.#fitQuota(3 * (memtable.size - memtable.largeValueBytes), memtable.largeValueBlocks * blockBytes);
       this.#transaction(() => {
-        return this.#generations.apply(generation, this.#state, () => this.#bulkLoad?.syncAndPause());
+        return this.#memtables.apply(memtable, this.#state, () => this.#bulkLoad?.syncAndPause());
       });
     } catch (error) {
       this.#failedWrite = { appliedIndex, error };
       throw error;
     }
-    this.#headroom.written(generation);
-    this.#bytesWritten += generation.size - (this.#bulkLoad === undefined ? generation.largeValueBytes : 0);
+    this.#headroom.written(memtable);
+    this.#bytesWritten += memtable.size - (this.#bulkLoad === undefined ? memtable.largeValueBytes : 0);
     this.#fitQuota(0, 0);
   }
 
@@ -555,7 +552,7 @@ export class SqliteWriter {
    * buffer cannot be rolled back.
    */
   get #canRetry(): boolean {
-    return this.#bulkLoad === undefined && !this.#generations.isImporting;
+    return this.#bulkLoad === undefined && !this.#memtables.isImporting;
   }
 
   #rollBack(): void {

@@ -122,7 +122,7 @@ function fields(subject: ContractSubject): void {
       assert.equal(backend.position.appliedIndex, 2 ** 46 + 40);
     }));
 
-  it("copies a generation's bytes", () =>
+  it("copies a memtable's bytes", () =>
     withStore(subject, async (backend) => {
       const chunk = new Uint8Array(65536).fill(65);
       await write(backend, new HistoryBuilder().put("k", chunk.subarray(100, 104)));
@@ -137,7 +137,7 @@ function past(subject: ContractSubject): void {
       const builder = new HistoryBuilder();
       const model = new NaiveModel();
       for (let i = 0; i < 500; i++) {
-        // Interleave another key, delete at every 37th step, and vary the generation size.
+        // Interleave another key, delete at every 37th step, and vary the memtable size.
         builder.put(i % 5 === 0 ? "other" : "hot", `value ${i}`);
         if (i % 37 === 0) builder.delete("hot");
         if (i % 61 === 0) await write(backend, builder, model);

@@ -32,9 +32,9 @@ export function sameRows(actual: readonly Version[], expected: readonly Version[
 
 /** Writes the builder's pending changes to the backend and the model. */
 export async function write(backend: Backend, builder: HistoryBuilder, model?: NaiveModel): Promise<void> {
-  const generation = builder.generation();
-  model?.write(generation);
-  await backend.write(generation);
+  const memtable = builder.memtable();
+  model?.write(memtable);
+  await backend.write(memtable);
 }
 
 /** Runs one test against a new store, then closes and inspects the store. */

@@ -157,10 +157,10 @@ function writing(subject: ContractSubject): void {
       const written: Promise<void>[] = [];
       for (let i = 0; i < 20; i++) {
         for (let j = 0; j <= i; j++) builder.put(`k${j}`, `${i}`);
-        const generation = builder.generation();
-        model.write(generation);
-        const { revision } = generation;
-        written.push(backend.write(generation).then(() => assert.ok(backend.position.revision >= revision)));
+        const memtable = builder.memtable();
+        model.write(memtable);
+        const { revision } = memtable;
+        written.push(backend.write(memtable).then(() => assert.ok(backend.position.revision >= revision)));
       }
       await Promise.all(written);
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 1000, allBytes), model.versions);
@@ -171,7 +171,7 @@ function writing(subject: ContractSubject): void {
       const builder = new HistoryBuilder();
       await write(backend, builder.put("a"));
       for (let i = 0; i < 2000; i++) builder.put(`k${i}`);
-      const written = backend.write(builder.generation());
+      const written = backend.write(builder.memtable());
       let settled = false;
       const end = written.then(() => {
         settled = true;
@@ -199,25 +199,25 @@ function writing(subject: ContractSubject): void {
       assert.equal(backend.durable.appliedIndex, 2);
     }));
 
-  it("rejects an out-of-order generation and all later writes", () =>
+  it("rejects an out-of-order memtable and all later writes", () =>
     withStore(subject, async (backend) => {
       const builder = new HistoryBuilder();
       await write(backend, builder.put("a"));
-      await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /not newer/);
-      await assert.rejects(backend.write(builder.put("c").generation()), /not newer/);
+      await assert.rejects(backend.write(new HistoryBuilder().put("b").memtable()), /not newer/);
+      await assert.rejects(backend.write(builder.put("c").memtable()), /not newer/);
       assert.equal(backend.position.revision, 2);
       assert.equal(backend.latestMetadata("a")!.modRevision, 2);
     }));
 
   it("rejects all calls after close", async () => {
     const backend = await subject.open();
-    const last = backend.write(new HistoryBuilder().put("a").generation());
+    const last = backend.write(new HistoryBuilder().put("a").memtable());
     await backend.close();
     await last;
     await backend.close();
     assert.throws(() => backend.latestMetadata("a"), /closed/);
     assert.throws(() => backend.scan(everything, { atRevision: rev(1), limit: 1 }), /closed/);
-    await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /closed/);
+    await assert.rejects(backend.write(new HistoryBuilder().put("b").memtable()), /closed/);
     await assert.rejects(backend.compact(rev(1)), /closed/);
     await assert.rejects(backend.defragment(), /closed/);
     await assert.rejects(backend.sync(), /closed/);

@@ -7,7 +7,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { checkOnce } from "../sqlite/check.ts";
 import { fileName } from "../sqlite/schema.ts";
@@ -37,15 +37,15 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   const builder = new HistoryBuilder();
   const model = new NaiveModel();
   const store = await openLocally(dir, { pageSize });
-  const write = async (generation: Generation) => {
-    model.write(generation);
-    await store.write(generation);
+  const write = async (memtable: SealedMemtable) => {
+    model.write(memtable);
+    await store.write(memtable);
   };
   for (let i = 0; i < 120; i++) builder.put(`/events/${String(i).padStart(4, "0")}`, `event ${i}`);
   for (let i = 0; i < 6; i++) {
     for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
     builder.meta("lease", `lease ${i}`, `granted at ${builder.revision}`);
-    await write(builder.generation());
+    await write(builder.memtable());
   }
   const compactRevision = builder.revision as Revision;
   for (let i = 0; i < 115; i++) builder.delete(`/events/${String(i).padStart(4, "0")}`);
@@ -53,22 +53,22 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
     for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
     builder.meta("alarm", `alarm ${i}`, "x".repeat(400 * i));
     builder.meta("lease", `lease ${i}`, undefined);
-    await write(builder.generation());
+    await write(builder.memtable());
   }
   builder.compactTo(compactRevision);
-  await write(builder.generation());
+  await write(builder.memtable());
   await store.compact(compactRevision);
   await store.defragment();
   // Leave some free pages and free blocks in the files.
   for (let i = 0; i < 8; i++) builder.put("/things/long", "long ".repeat(400));
   await write(
-    builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "last ".repeat(500)).generation(),
+    builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "last ".repeat(500)).memtable(),
   );
   builder.compactTo(builder.revision);
-  await write(builder.generation());
+  await write(builder.memtable());
   await store.compact(builder.compactRevision as Revision);
   for (let j = 0; j < 20; j++) builder.transaction(...randomChanges(random));
-  await write(builder.generation());
+  await write(builder.memtable());
   model.compact(builder.compactRevision);
   const expected = expectedOf(model);
   compareWith(store, expected);

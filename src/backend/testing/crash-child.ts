@@ -17,7 +17,7 @@ const history = new KnownHistory({ ...crashHistory, seed });
 const { appliedIndex } = store.position;
 while (history.appliedIndex < appliedIndex) history.next();
 if (history.appliedIndex !== appliedIndex)
-  throw new Error(`applied index ${appliedIndex} is not a generation boundary`);
+  throw new Error(`applied index ${appliedIndex} is not a memtable boundary`);
 report("open", appliedIndex);
 
 const random = new Prng(seed, appliedIndex);
@@ -29,13 +29,13 @@ if (store.position.compactRevision > store.position.compactedRevision) {
   store.compact(store.position.compactRevision).catch(failed);
 }
 for (;;) {
-  const generation = history.next();
+  const memtable = history.next();
   const before = store.position.compactRevision;
-  const written = store.write(generation).then(() => report("written", generation.appliedIndex));
+  const written = store.write(memtable).then(() => report("written", memtable.appliedIndex));
   if (random.chance(0.7)) await written.catch(failed);
   else written.catch(failed);
-  if (generation.compactRevision > before) {
-    written.then(() => store.compact(generation.compactRevision)).catch(failed);
+  if (memtable.compactRevision > before) {
+    written.then(() => store.compact(memtable.compactRevision)).catch(failed);
   }
   if (random.chance(0.05)) store.defragment().catch(failed);
   if (random.chance(0.1))

@@ -1,10 +1,10 @@
 /**
- * Builds generations as mvcc would: consecutive revisions, increasing versions, and tombstones only for live
+ * Builds memtables as mvcc would: consecutive revisions, increasing versions, and tombstones only for live
  * keys.
  */
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
-import type { BinaryKey, Generation, MetaChange, Version } from "../backend.ts";
+import type { BinaryKey, MetaChange, SealedMemtable, Version } from "../backend.ts";
 
 export type Change =
   | { readonly put: BinaryKey; readonly value?: Uint8Array | string; readonly lease?: bigint }
@@ -92,8 +92,8 @@ export class HistoryBuilder {
   }
 
   /** Returns the changes since the last call. */
-  generation(): Generation {
-    const generation = {
+  memtable(): SealedMemtable {
+    const memtable = {
       versions: this.#versions,
       meta: this.#meta,
       appliedIndex: this.appliedIndex as RaftIndex,
@@ -103,6 +103,6 @@ export class HistoryBuilder {
     };
     this.#versions = [];
     this.#meta = [];
-    return generation;
+    return memtable;
   }
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseId, RaftIndex } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { Backend, Generation } from "../backend.ts";
+import type { Backend, SealedMemtable } from "../backend.ts";
 import { type ContractSubject, countAll, everything, plain, rev } from "./contract-subject.ts";
 import { HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
@@ -18,7 +18,7 @@ function compactedHistory(random: Prng): { maker: HistoryBuilder; model: NaiveMo
   const model = new NaiveModel();
   change(builder, random, 400);
   builder.compactTo(2 + random.below(builder.revision - 1));
-  model.write(builder.generation());
+  model.write(builder.memtable());
   model.compact(builder.compactRevision);
   return { maker: builder, model };
 }
@@ -48,7 +48,7 @@ async function importAll(
     const part = versions.slice(at, end);
     at = end;
     const isLast = at === versions.length;
-    const generation: Generation = {
+    const memtable: SealedMemtable = {
       versions: part,
       meta: [],
       appliedIndex: 1 as RaftIndex,
@@ -58,7 +58,7 @@ async function importAll(
       isImport: true,
       importContinues: !isLast,
     };
-    await backend.write(generation);
+    await backend.write(memtable);
   }
   await backend.sync();
 }
@@ -92,13 +92,13 @@ export function importSuite(subject: ContractSubject): void {
 
           change(builder, random, 100);
           builder.appliedIndex = Math.max(builder.appliedIndex, 2);
-          const next = builder.generation();
+          const next = builder.memtable();
           model.write(next);
           await backend.write(next);
           compare(backend, model, builder, `seed ${seed}: written to`);
 
           builder.compactTo(builder.revision - random.below(50));
-          const compacted = builder.generation();
+          const compacted = builder.memtable();
           model.write(compacted);
           await backend.write(compacted);
           model.compact(builder.compactRevision);
@@ -117,8 +117,8 @@ export function importSuite(subject: ContractSubject): void {
       const backend = await subject.open();
       if (subject.reopen === undefined) return; // the memory backend does not check this
       const position = { appliedIndex: 1 as RaftIndex, appliedTerm: 1 as never, compactRevision: rev(0) };
-      const generation = { versions: [orphan], meta: [], revision: rev(builder.revision), ...position };
-      await assert.rejects(backend.write(generation));
+      const memtable = { versions: [orphan], meta: [], revision: rev(builder.revision), ...position };
+      await assert.rejects(backend.write(memtable));
       await backend.close();
     });
   });

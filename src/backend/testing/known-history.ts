@@ -1,18 +1,18 @@
 /**
- * A history that is reproducible from its seed, one generation at a time, so that a store can be verified at
+ * A history that is reproducible from its seed, one memtable at a time, so that a store can be verified at
  * any position.
  */
 import { Prng } from "../../lib/prng.ts";
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 export interface KnownHistoryOptions {
   readonly seed: number;
   readonly keys: number;
-  /** Maximum number of transactions per generation. */
+  /** Maximum number of transactions per memtable. */
   readonly transactionsMax: number;
-  /** Probability that a generation also compacts. */
+  /** Probability that a memtable also compacts. */
   readonly compactions: number;
 }
 
@@ -30,7 +30,7 @@ export class KnownHistory {
     return this.#builder.appliedIndex;
   }
 
-  next(): Generation {
+  next(): SealedMemtable {
     const { keys, transactionsMax, compactions } = this.#options;
     const builder = this.#builder;
     const random = this.#random;
@@ -54,10 +54,10 @@ export class KnownHistory {
       const { compactRevision, revision } = builder;
       builder.compactTo(compactRevision + random.below(revision - compactRevision + 1));
     }
-    return builder.generation();
+    return builder.memtable();
   }
 
-  /** Replays the history up to `appliedIndex`. Returns undefined if that is not a generation boundary. */
+  /** Replays the history up to `appliedIndex`. Returns undefined if that is not a memtable boundary. */
   modelAt(appliedIndex: number): NaiveModel | undefined {
     const model = new NaiveModel();
     while (this.#builder.appliedIndex < appliedIndex) model.write(this.next());

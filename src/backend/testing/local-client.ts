@@ -2,11 +2,11 @@
 import { join } from "node:path";
 import type { SqliteDriver } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import { openReader } from "../sqlite/connection.ts";
 import { toBackendError } from "../sqlite/failures.ts";
-import { encodeGeneration } from "../sqlite/generation-buffer.ts";
 import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
+import { encodeMemtable } from "../sqlite/memtable-buffer.ts";
 import type { Request, WriterStatus } from "../sqlite/protocol.ts";
 import { fileName } from "../sqlite/schema.ts";
 import { SqliteBackend } from "../sqlite/sqlite-backend.ts";
@@ -22,8 +22,8 @@ class LocalClient implements WriterClient {
     this.status = statusOf(writer);
   }
 
-  write(generation: Generation): Promise<SuccessReply> {
-    return this.request({ kind: "write", buffer: encodeGeneration(generation) });
+  write(memtable: SealedMemtable): Promise<SuccessReply> {
+    return this.request({ kind: "write", buffer: encodeMemtable(memtable) });
   }
 
   async request(request: Request): Promise<SuccessReply> {

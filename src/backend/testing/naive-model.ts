@@ -1,6 +1,6 @@
 /** A reference model of a backend: all versions in one array, scanned linearly for every query. */
 import type { LeaseId, Revision } from "../../lib/ids.ts";
-import type { BinaryKey, Generation, KeySpan, Version } from "../backend.ts";
+import type { BinaryKey, KeySpan, SealedMemtable, Version } from "../backend.ts";
 
 export class NaiveModel {
   versions: Version[] = [];
@@ -8,16 +8,16 @@ export class NaiveModel {
   revision = 1;
   compactRevision = 0;
 
-  write(generation: Generation): void {
-    this.versions.push(...generation.versions);
-    for (const { bucket, key, value } of generation.meta) {
+  write(memtable: SealedMemtable): void {
+    this.versions.push(...memtable.versions);
+    for (const { bucket, key, value } of memtable.meta) {
       const rows = this.meta.get(bucket) ?? new Map<BinaryKey, Uint8Array>();
       this.meta.set(bucket, rows);
       if (value === undefined) rows.delete(key);
       else rows.set(key, value);
     }
-    this.revision = generation.revision;
-    this.compactRevision = generation.compactRevision;
+    this.revision = memtable.revision;
+    this.compactRevision = memtable.compactRevision;
   }
 
   /** Removes the versions that a completed compaction removes. */

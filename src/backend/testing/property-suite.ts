@@ -112,9 +112,9 @@ class Run {
       const value = this.#random.chance(0.6) ? String(this.#random.below(1000)) : undefined;
       this.#builder.meta(this.#random.pick(["lease", "auth"]), this.#randomKey(), value);
     }
-    const generation = this.#builder.generation();
-    this.#model.write(generation);
-    this.#unwritten.push(this.#backend!.write(generation));
+    const memtable = this.#builder.memtable();
+    this.#model.write(memtable);
+    this.#unwritten.push(this.#backend!.write(memtable));
     if (this.#random.chance(0.7)) {
       await Promise.all(this.#unwritten);
       this.#unwritten = [];
@@ -133,9 +133,9 @@ class Run {
     const from = this.#model.compactRevision;
     const revision = from + this.#random.below(this.#model.revision - from + 1);
     this.#builder.compactTo(revision);
-    const generation = this.#builder.generation();
-    this.#model.write(generation);
-    const written = this.#backend!.write(generation);
+    const memtable = this.#builder.memtable();
+    this.#model.write(memtable);
+    const written = this.#backend!.write(memtable);
     this.#unwritten.push(written);
     const signal = { aborted: this.#random.chance(0.2) };
     const backend = this.#backend!;

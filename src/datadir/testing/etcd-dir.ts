@@ -22,7 +22,7 @@ export async function createEtcdDir(dir: string, history = twoKeys()): Promise<s
   mkdirSync(member, { recursive: true });
   const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
   history.meta("meta", "confState", '{"voters":[42],"auto_leave":false}');
-  await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: term });
+  await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: term });
   await backend.close();
   await createWal(join(member, "log"), {
     metadata: etcdMetadata,

@@ -1,11 +1,11 @@
 /**
- * The keys of one generation in key order: an insert-only B+ tree in which a search skips deleted keys.
+ * The keys of one memtable in key order: an insert-only B+ tree in which a search skips deleted keys.
  *
  * Each node has an upper bound for the `liveUntil` of its keys. A search at a revision skips the nodes whose
  * bound is not above that revision. Creating a key raises the bounds on its path. Deleting one changes no
  * node: the next search that finds nothing in a node lowers its bound.
  *
- * Most generations never serve a range, so keys are only queued until the first call of `prepare`.
+ * Most memtables never serve a range, so keys are only queued until the first call of `prepare`.
  */
 import { type BinaryKey, type KeySpan, spanAfter } from "../../backend/backend.ts";
 import { lowerBound, upperBound } from "../../lib/binary-search.ts";

@@ -4,7 +4,7 @@
  * query.
  *
  * The cache never holds a key that is in the overlay: the store removes the key when it is written. Flushing
- * a generation to the backend therefore cannot make an entry stale.
+ * a memtable to the backend therefore cannot make an entry stale.
  */
 import type { BinaryKey, Version } from "../../backend/backend.ts";
 

@@ -1,8 +1,8 @@
 /**
- * The store's state: an active generation that receives changes, at most one sealed generation that is being
+ * The store's state: an active memtable that receives changes, at most one sealed memtable that is being
  * flushed, and the backend below them. The topmost layer that contains a key wins.
  *
- * One transaction is written at a time. Its versions go directly into the active generation at the next
+ * One transaction is written at a time. Its versions go directly into the active memtable at the next
  * revision, so readers at `revision` do not see them. `commit` makes them visible by incrementing `revision`.
  */
 
@@ -10,9 +10,9 @@ import type { Backend, BinaryKey, KeyMetadata, Version } from "../../backend/bac
 import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { detached, OverlayGeneration, tombstone } from "./generation.ts";
 import { HotCache, hotCacheBytesDefault } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
+import { detached, Memtable, tombstone } from "./memtable.ts";
 import { PastCounts } from "./past-counts.ts";
 import { ReplacedVersions } from "./replaced-versions.ts";
 import { RowCache } from "./row-cache.ts";
@@ -50,8 +50,8 @@ export class Layers {
   /** Key counts of the latest state, including the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
-  active: OverlayGeneration;
-  sealed: OverlayGeneration | undefined = undefined;
+  active: Memtable;
+  sealed: Memtable | undefined = undefined;
   /** The latest committed revision, which is the one that reads see. */
   revision: Revision;
   /** -1 before the first compaction, as in etcd. */
@@ -91,11 +91,11 @@ export class Layers {
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);
     this.appliedIndex = position.appliedIndex;
     this.appliedTerm = position.appliedTerm;
-    this.active = new OverlayGeneration(position.revision);
+    this.active = new Memtable(position.revision);
     this.#lastKey = unlessCorrupt(() => lastLiveKey(backend, position.revision));
   }
 
-  /** The latest revision that is read from the backend. Later revisions are in the generations. */
+  /** The latest revision that is read from the backend. Later revisions are in the memtables. */
   get baseRevision(): Revision {
     return (this.sealed ?? this.active).baseRevision;
   }
@@ -214,7 +214,7 @@ export class Layers {
   }
 
   /**
-   * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
+   * Removes a key from the hot cache when it enters the active memtable, and records whether it was hot.
    */
   #removeFromCache(key: BinaryKey): void {
     if (this.#lastMetadata?.key === key) this.#lastMetadata = undefined;
@@ -267,19 +267,19 @@ export class Layers {
     this.#lastMetadata = undefined;
   }
 
-  seal(): OverlayGeneration {
+  seal(): Memtable {
     if (this.sealed !== undefined || this.writing)
-      throw new Error("mvcc: cannot seal during a transaction or while another generation is sealed");
+      throw new Error("mvcc: cannot seal during a transaction or while another memtable is sealed");
     const { active } = this;
     this.sealed = active;
-    this.active = new OverlayGeneration(this.revision);
+    this.active = new Memtable(this.revision);
     return active;
   }
 
   dropSealed(): void {
-    if (this.sealed === undefined) throw new Error("mvcc: no generation is sealed");
+    if (this.sealed === undefined) throw new Error("mvcc: no memtable is sealed");
     if (this.backend.position.revision < this.active.baseRevision) {
-      throw new Error("mvcc: the sealed generation has not been written to the backend");
+      throw new Error("mvcc: the sealed memtable has not been written to the backend");
     }
     const { hotKeys, chains, lastKey } = this.sealed;
     if (this.#lastKey !== undefined && lastKey > this.#lastKey) this.#lastKey = lastKey;

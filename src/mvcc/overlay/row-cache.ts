@@ -10,7 +10,7 @@ import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { SortedMap } from "../../lib/sorted-map.ts";
-import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./generation.ts";
+import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./memtable.ts";
 import type { RowBlock } from "./row-block.ts";
 
 /** Memory used by a block in addition to its rows: objects, and the first and last key. */

@@ -17,18 +17,18 @@ function readAll(store: ReturnType<typeof storeFixture>["store"], after: number,
 }
 
 describe("changes", () => {
-  it("reads backend, sealed and active generation without duplicates", () => {
+  it("reads backend, sealed and active memtable without duplicates", () => {
     const { backend, store, put, flush } = storeFixture();
     put("a");
     put("b");
     flush();
     put("c");
-    const generation = store.seal()!;
+    const memtable = store.seal()!;
     put("d");
     const expected = ["2.0 3.0 -> 3", "4.0 -> 4", "5.0 -> 5"];
     assert.deepEqual(readAll(store, 1, 10), expected);
-    backend.writeNow(generation);
-    assert.deepEqual(readAll(store, 1, 10), expected, "the sealed generation is also in the backend");
+    backend.writeNow(memtable);
+    assert.deepEqual(readAll(store, 1, 10), expected, "the sealed memtable is also in the backend");
     store.dropSealed();
     assert.deepEqual(readAll(store, 1, 10), ["2.0 3.0 4.0 -> 4", "5.0 -> 5"]);
   });

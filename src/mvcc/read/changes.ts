@@ -1,5 +1,5 @@
 /**
- * Reads the history in order across the backend, the sealed generation and the active generation. A revision
+ * Reads the history in order across the backend, the sealed memtable and the active memtable. A revision
  * is never split, because watchers receive complete revisions.
  */
 
@@ -7,8 +7,8 @@ import type { Version } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
 import type { ChangeSlice } from "../types.ts";
 
 export interface ChangeLimits {
@@ -31,21 +31,21 @@ export function* changesAfter(layers: Layers, after: Revision, limits: ChangeLim
   }
   const { sealed, active, revision } = layers;
   if (sealed !== undefined && after < active.baseRevision) {
-    const slice = fromGeneration(sealed, after, active.baseRevision, limits);
+    const slice = fromMemtable(sealed, after, active.baseRevision, limits);
     if (slice.versions.length > 0) return slice;
     after = slice.upTo;
   }
-  return fromGeneration(active, after, revision, limits);
+  return fromMemtable(active, after, revision, limits);
 }
 
-function fromGeneration(
-  generation: OverlayGeneration,
+function fromMemtable(
+  memtable: Memtable,
   after: Revision,
   last: Revision,
   limits: ChangeLimits,
 ): ChangeSlice {
-  const { versions } = generation;
-  const start = generation.firstAfter(after);
+  const { versions } = memtable;
+  const start = memtable.firstAfter(after);
   let end = start;
   let bytes = 0;
   let revision = after;
@@ -87,7 +87,7 @@ function* readBackend(
   let position = { revision: after, sub: lastSub };
   for (;;) {
     const page = backend.history(position, limits.rows, limits.bytes, true);
-    // The sealed generation may already be visible in the backend. Its versions are read from the overlay
+    // The sealed memtable may already be visible in the backend. Its versions are read from the overlay
     // instead.
     while (page.length > 0 && page[page.length - 1]!.modRevision > baseRevision) page.pop();
     if (page.length === 0) return { versions, upTo: baseRevision };

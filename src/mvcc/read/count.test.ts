@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Generation, KeySpan } from "../../backend/backend.ts";
+import type { KeySpan, SealedMemtable } from "../../backend/backend.ts";
 import { SortOrder } from "../../codec/kv.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -31,7 +31,7 @@ class CountedStore {
   });
   readonly keysAt: ReadonlySet<string>[] = [new Set(), new Set()];
   readonly #next = indexes();
-  #sealed: Generation | undefined;
+  #sealed: SealedMemtable | undefined;
 
   constructor(seed: number) {
     this.random = new Prng(seed);

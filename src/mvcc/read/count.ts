@@ -1,8 +1,8 @@
 /** Counts the live keys of a span at a view's revision. */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
 /** Backend rows counted per step. */
@@ -47,8 +47,8 @@ function netKeysAddedSince({ revision, layers }: ReadView, { from, to }: KeySpan
   const { active, sealed } = layers;
   let sum = 0;
   let scanned = 0;
-  const scan = (generation: OverlayGeneration) => {
-    const { versions } = generation;
+  const scan = (memtable: Memtable) => {
+    const { versions } = memtable;
     for (let at = versions.length - 1; at >= 0 && versions[at]!.modRevision > revision; at--) {
       if (++scanned > changesMax) return;
       const { key, version } = versions[at]!;
@@ -103,7 +103,7 @@ interface PartialCount {
 
 /**
  * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
- * whether its key was live before the generation, so no key needs a backend lookup. The adjustment applies to
+ * whether its key was live before the memtable, so no key needs a backend lookup. The adjustment applies to
  * the backend at `baseRevision`, so the view must have been created in this step.
  */
 function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
@@ -117,9 +117,9 @@ function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): Part
 function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
   let live = 0;
   if (!view.touchesOverlay) return { live, end: to };
-  for (const generation of [view.active, view.sealed]) {
-    if (generation === undefined) continue;
-    const part = correctionBy(view, generation, { from, to });
+  for (const memtable of [view.active, view.sealed]) {
+    if (memtable === undefined) continue;
+    const part = correctionBy(view, memtable, { from, to });
     if (part.end !== to) return correction(view, { from, to: part.end });
     live += part.live;
   }
@@ -127,16 +127,16 @@ function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
 }
 
 /**
- * Returns one generation's adjustment to the backend's count. A key that is in both generations is counted
+ * Returns one memtable's adjustment to the backend's count. A key that is in both memtables is counted
  * with the sealed one, whose chain records whether the key is live in the backend.
  */
-function correctionBy(view: ReadView, generation: OverlayGeneration, span: KeySpan): PartialCount {
+function correctionBy(view: ReadView, memtable: Memtable, span: KeySpan): PartialCount {
   // A search at revision 0 includes the deleted keys.
-  const chains = generation.ordered.search(span, 0, false, overlayKeysPerStep + 1);
+  const chains = memtable.ordered.search(span, 0, false, overlayKeysPerStep + 1);
   const end = chains.length > overlayKeysPerStep ? chains.pop()!.key : span.to;
   let live = 0;
   for (const { key, wasLive } of chains) {
-    if (generation === view.active && view.sealed?.chains.has(key)) continue;
+    if (memtable === view.active && view.sealed?.chains.has(key)) continue;
     const version = view.overlayVersionAt(key);
     if (version !== undefined) live += (version.version === 0 ? 0 : 1) - (wasLive ? 1 : 0);
   }

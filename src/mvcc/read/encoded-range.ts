@@ -7,7 +7,7 @@ import type { KeyValue, RangeRequest } from "../../codec/kv.ts";
 import { SortOrder } from "../../codec/kv.ts";
 import { encodeRangeRows } from "../../codec/range.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { keyBytesOf, toKeyValue as versionToKeyValue } from "../overlay/generation.ts";
+import { keyBytesOf, toKeyValue as versionToKeyValue } from "../overlay/memtable.ts";
 import { RowBlock } from "../overlay/row-block.ts";
 import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";

@@ -22,8 +22,8 @@ import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
 import { sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
-import { keyBytesOf, toKeyValue } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
 import type { RevisionHash } from "../types.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { readMeta } from "./meta.ts";
@@ -137,10 +137,10 @@ class Hasher {
       if (last === undefined || last.modRevision > view.baseRevision) break;
       position = { revision: last.modRevision, sub: last.sub };
     }
-    for (const generation of [view.sealed, view.active]) {
+    for (const memtable of [view.sealed, view.active]) {
       let added = 0;
       let bytes = 0;
-      for (const version of generation?.versions ?? []) {
+      for (const version of memtable?.versions ?? []) {
         if (version.modRevision > view.revision) break;
         this.#add(version);
         bytes += version.value.length;
@@ -184,7 +184,7 @@ class Hasher {
     // The first row is enough: a key that the revision wrote and did not delete would be live.
     const rows: readonly (Version | undefined)[] = [
       backend.history(position, 1, bytesPerStep)[0],
-      ...[sealed, active].map((generation) => generation?.versions[generation.firstAfter(position.revision)]),
+      ...[sealed, active].map((memtable) => memtable?.versions[memtable.firstAfter(position.revision)]),
     ];
     return rows.some((row) => row?.modRevision === revision && row.version === 0 && row.key !== "");
   }
@@ -198,7 +198,7 @@ class Hasher {
     const view = this.#view;
     const after = this.#compactRevision;
     if (after <= 0 || view.backend.position.compactedRevision < after) return;
-    // A compaction that has completed since the view was created removed nothing from its generations.
+    // A compaction that has completed since the view was created removed nothing from its memtables.
     if (view.baseRevision < after) return;
     const changed = new Set<BinaryKey>();
     this.#changed = changed;
@@ -213,8 +213,8 @@ class Hasher {
       if (changed.size > changedKeysMax) break;
       yield;
     }
-    for (const generation of [view.sealed, view.active]) {
-      for (const { key, modRevision } of generation?.versions ?? []) {
+    for (const memtable of [view.sealed, view.active]) {
+      for (const { key, modRevision } of memtable?.versions ?? []) {
         if (changed.size > changedKeysMax || modRevision > view.revision) break;
         if (modRevision > after) changed.add(key);
         if (changed.size % rowsPerStep === 0) yield;

@@ -37,7 +37,7 @@ export class KeyCount {
   }
 
   /**
-   * Returns the row to add to the generation that is about to be sealed, or undefined if there is nothing new
+   * Returns the row to add to the memtable that is about to be sealed, or undefined if there is nothing new
    * to persist.
    */
   row(): MetaChange | undefined {

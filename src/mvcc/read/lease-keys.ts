@@ -6,7 +6,7 @@ import type { BinaryKey } from "../../backend/backend.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { OverlayGeneration } from "../overlay/generation.ts";
+import type { Memtable } from "../overlay/memtable.ts";
 import type { ReadView } from "./read-view.ts";
 
 const keysPerStep = 256;
@@ -25,13 +25,13 @@ export function* leaseKeys(view: ReadView, lease: LeaseId): Steps<BinaryKey[]> {
 
 function* attachedIn(
   view: ReadView,
-  generation: OverlayGeneration,
+  memtable: Memtable,
   lease: LeaseId,
   seen: Set<BinaryKey>,
   into: BinaryKey[],
 ): Steps<void> {
   let scanned = 0;
-  for (const key of generation.leaseKeys.get(lease) ?? []) {
+  for (const key of memtable.leaseKeys.get(lease) ?? []) {
     if (++scanned % keysPerStep === 0) yield;
     if (seen.has(key)) continue;
     seen.add(key);

@@ -1,7 +1,7 @@
 /** Ranges over deleted keys: their results, and that their cost does not depend on the number of tombstones. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { Generation, KeySpan, Version } from "../../backend/backend.ts";
+import type { KeySpan, SealedMemtable, Version } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
@@ -21,7 +21,7 @@ class Fixture {
   readonly backend = new MemoryBackend({ pause: () => Promise.resolve() });
   readonly layers = new Layers(this.backend);
   readonly #next = indexes();
-  #sealed: Generation | undefined;
+  #sealed: SealedMemtable | undefined;
 
   /** Applies one transaction. `isRolledBack` makes it fail after its changes. */
   write(puts: readonly string[], deletes: readonly string[], isRolledBack = false): void {
@@ -34,12 +34,12 @@ class Fixture {
     else layers.commit(index, term);
   }
 
-  /** Seals the active generation, or writes and drops the sealed one. */
+  /** Seals the active memtable, or writes and drops the sealed one. */
   async advanceFlush(): Promise<void> {
     const { appliedIndex, appliedTerm, revision } = this.layers;
     if (this.#sealed === undefined) {
       const position = { appliedIndex, appliedTerm, revision, compactRevision: 0 as Revision };
-      this.#sealed = this.layers.seal().toBackendGeneration(position);
+      this.#sealed = this.layers.seal().toSealed(position);
       return;
     }
     await this.backend.write(this.#sealed);
@@ -58,7 +58,7 @@ class Fixture {
   }
 }
 
-for (const [flushSteps, layer] of ["the active generation", "the sealed generation"].entries()) {
+for (const [flushSteps, layer] of ["the active memtable", "the sealed memtable"].entries()) {
   it(`reads the head of a queue in constant time if its keys are in ${layer}`, async () => {
     for (const descending of [false, true]) {
       const store = new Fixture();

@@ -2,12 +2,12 @@
  * Scans the live rows of a span in key order, merging overlay and backend. Writes between two calls do not
  * affect the scan.
  *
- * The backend does not return deleted keys, and the generations' indexes skip them. Only the backend rows that the
+ * The backend does not return deleted keys, and the memtables' indexes skip them. Only the backend rows that the
  * overlay has deleted are read and discarded.
  */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import { ChainCursor } from "../overlay/chain-index.ts";
-import type { KeyChain } from "../overlay/generation.ts";
+import type { KeyChain } from "../overlay/memtable.ts";
 import type { ReadView } from "./read-view.ts";
 
 /** Maximum number of keys that one call of `fill` examines, sized to fit between two clock checks. */

@@ -1,8 +1,8 @@
 /** Reads the metadata buckets that other modules persist. Overlay rows override backend rows. */
 import type { BinaryKey } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
 
 const rowsPerStep = 512;
 
@@ -27,8 +27,8 @@ export function* readMeta(layers: Layers, bucket: string): Steps<Map<BinaryKey, 
   return rows;
 }
 
-function overlay(rows: Map<BinaryKey, Uint8Array>, generation: OverlayGeneration, bucket: string): void {
-  for (const [key, value] of generation.meta.get(bucket) ?? []) {
+function overlay(rows: Map<BinaryKey, Uint8Array>, memtable: Memtable, bucket: string): void {
+  for (const [key, value] of memtable.meta.get(bucket) ?? []) {
     if (value === undefined) rows.delete(key);
     else rows.set(key, value);
   }
@@ -43,7 +43,7 @@ export function metaRowAfter(
   bucket: string,
   after: BinaryKey,
 ): { key: BinaryKey; value: Uint8Array } | undefined {
-  const written = [layers.active, layers.sealed].map((generation) => generation?.meta.get(bucket));
+  const written = [layers.active, layers.sealed].map((memtable) => memtable?.meta.get(bucket));
   let from = after;
   for (;;) {
     let [row] = layers.backend.meta(bucket, from, 1);

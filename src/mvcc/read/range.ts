@@ -11,7 +11,7 @@ import { compareBytes, noBytes } from "../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { type Compare, itemsPerStepMax, sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
-import { keyBytesOf } from "../overlay/generation.ts";
+import { keyBytesOf } from "../overlay/memtable.ts";
 import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";

@@ -1,5 +1,5 @@
 /**
- * The key space at one revision. A view retains the generations that existed when it was created, so later writes,
+ * The key space at one revision. A view retains the memtables that existed when it was created, so later writes,
  * seals and drops do not affect it. It rejects every backend read at a compacted revision that is not pinned. A read
  * that compactions can overlap gets its view from `ReadPins.read`.
  */
@@ -8,8 +8,8 @@ import type { BinaryKey, KeyMetadata, KeySpan, Version } from "../../backend/bac
 import { BackendCorruptError } from "../../backend/errors.ts";
 import { errors } from "../../errors/table.ts";
 import type { Revision } from "../../lib/ids.ts";
-import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
 
 /** Held by one read from its first step to its last. */
 export interface ReadPin {
@@ -25,10 +25,10 @@ export interface ReadPin {
 
 export class ReadView {
   readonly revision: Revision;
-  /** The view's generations hold its versions after this revision. */
+  /** The view's memtables hold its versions after this revision. */
   readonly baseRevision: Revision;
-  readonly active: OverlayGeneration;
-  readonly sealed: OverlayGeneration | undefined;
+  readonly active: Memtable;
+  readonly sealed: Memtable | undefined;
   /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
   readonly #pin: ReadPin | undefined;
@@ -42,7 +42,7 @@ export class ReadView {
     this.#pin = pin;
   }
 
-  /** Returns a view of the current generations, with the same pin. `revision` must not exceed this view's. */
+  /** Returns a view of the current memtables, with the same pin. `revision` must not exceed this view's. */
   at(revision: Revision): ReadView {
     if (revision > this.revision) throw new Error("mvcc: cannot derive a view at a later revision");
     return new ReadView(this.layers, revision, this.#pin);
@@ -60,9 +60,9 @@ export class ReadView {
   }
 
   /**
-   * The revision at which to read the backend. It rises from `baseRevision` to `revision` as generations are dropped,
+   * The revision at which to read the backend. It rises from `baseRevision` to `revision` as memtables are dropped,
    * so the view never needs history that a compaction at or before `revision` removes. The backend then repeats
-   * versions of the view's generations, which take precedence.
+   * versions of the view's memtables, which take precedence.
    */
   get backendRevision(): Revision {
     return Math.min(this.revision, this.layers.baseRevision) as Revision;
@@ -73,7 +73,7 @@ export class ReadView {
     return this.revision > this.baseRevision;
   }
 
-  /** Does one step of the work that precedes a search of the generations' indexes. Returns true when none is left. */
+  /** Does one step of the work that precedes a search of the memtables' indexes. Returns true when none is left. */
   prepareIndexes(): boolean {
     return (
       !this.touchesOverlay || (this.active.ordered.prepare() && (this.sealed?.ordered.prepare() ?? true))

@@ -24,12 +24,12 @@ export function storeFixture(leases: LeaseId[] = [], limits: CacheLimits = {}) {
     txn: (fields: Partial<TxnRequest>) => finish(store.applyTxn(txnRequest(fields), next(), term)),
     compact: (revision: number) => store.applyCompaction(revision as Revision, next(), term),
     flush: () => {
-      const generation = store.seal();
-      if (generation) {
-        backend.writeNow(generation);
+      const memtable = store.seal();
+      if (memtable) {
+        backend.writeNow(memtable);
         store.dropSealed();
       }
-      return generation;
+      return memtable;
     },
   };
 }

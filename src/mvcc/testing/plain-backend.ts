@@ -7,12 +7,12 @@ import type {
   BackendPosition,
   BinaryKey,
   CompactionProgress,
-  Generation,
   KeyMetadata,
   KeySpan,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
+  SealedMemtable,
   Version,
   VersionSize,
 } from "../../backend/backend.ts";
@@ -114,8 +114,8 @@ export class PlainBackend implements Backend {
       .slice(0, limit);
   }
 
-  write(generation: Generation): Promise<void> {
-    this.writeNow(generation);
+  write(memtable: SealedMemtable): Promise<void> {
+    this.writeNow(memtable);
     return Promise.resolve();
   }
 
@@ -127,18 +127,18 @@ export class PlainBackend implements Backend {
     return this.position;
   }
 
-  writeNow(generation: Generation): void {
-    for (const v of generation.versions) {
+  writeNow(memtable: SealedMemtable): void {
+    for (const v of memtable.versions) {
       const { key, modRevision, sub, createRevision, version, lease, value } = v;
       this.#versions.push({ key, modRevision, sub, createRevision, version, lease, value });
     }
-    for (const { bucket, key, value } of generation.meta) {
+    for (const { bucket, key, value } of memtable.meta) {
       const rows = this.#meta.get(bucket) ?? new Map<BinaryKey, Uint8Array>();
       this.#meta.set(bucket, rows);
       if (value === undefined) rows.delete(key);
       else rows.set(key, value);
     }
-    const { appliedIndex, appliedTerm, revision, compactRevision } = generation;
+    const { appliedIndex, appliedTerm, revision, compactRevision } = memtable;
     this.position = { ...this.position, appliedIndex, appliedTerm, revision, compactRevision };
   }
 

@@ -76,7 +76,7 @@ export class StoreUnderTest {
     this.#sealed ??= this.store.seal();
   }
 
-  /** Writes the sealed generation to the backend without dropping it from the store. */
+  /** Writes the sealed memtable to the backend without dropping it from the store. */
   async write(): Promise<void> {
     if (this.#sealed === undefined || this.backend.position.appliedIndex >= this.#sealed.appliedIndex) return;
     await this.backend.write(this.#sealed);
@@ -87,7 +87,7 @@ export class StoreUnderTest {
     this.dropWritten();
   }
 
-  /** Drops the sealed generation, which must have been written. */
+  /** Drops the sealed memtable, which must have been written. */
   dropWritten(): void {
     if (this.#sealed === undefined) return;
     this.store.dropSealed();

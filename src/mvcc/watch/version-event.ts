@@ -2,7 +2,7 @@
 import type { CorruptVersion, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/generation.ts";
+import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/memtable.ts";
 import type { StoreEvent } from "../types.ts";
 import type { WatchSource } from "./types.ts";
 

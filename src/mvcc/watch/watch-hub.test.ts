@@ -44,9 +44,9 @@ function setUp() {
     },
     deliver: () => deliverAll(hub),
     flush: () => {
-      const generation = store.seal();
-      if (generation) backend.writeNow(generation);
-      if (generation) store.dropSealed();
+      const memtable = store.seal();
+      if (memtable) backend.writeNow(memtable);
+      if (memtable) store.dropSealed();
     },
   };
 }

@@ -3,8 +3,8 @@ import type { Version } from "../../backend/backend.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "../../codec/kv.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Steps } from "../../lib/steps.ts";
-import { keyBytesOf, toKeyValue } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
 import { isEmpty, ReadView, spanOf } from "../read/read-view.ts";
 

@@ -4,8 +4,8 @@ import type { PutRequest, PutResponse } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noLease } from "../../lib/ids.ts";
-import { toKeyValue } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
+import { toKeyValue } from "../overlay/memtable.ts";
 import type { LeaseLookup } from "../types.ts";
 
 const noPrevious: PutResponse = { prevKv: undefined };

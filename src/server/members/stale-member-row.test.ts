@@ -23,7 +23,7 @@ async function startPromoted(clusterVersion: string) {
   maker.meta("cluster", "clusterVersion", clusterVersion);
   maker.meta("meta", "confState", '{"voters":[10],"auto_leave":false}');
   const backend = new MemoryBackend();
-  await backend.write(maker.generation());
+  await backend.write(maker.memtable());
   const { appliedIndex: index, appliedTerm: term } = backend.position;
   const batches: WalBatch[] = [];
   const wal: Wal = {

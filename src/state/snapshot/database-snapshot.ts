@@ -1,7 +1,7 @@
 /**
  * Streams a consistent snapshot of a running store as an etcd database file.
  *
- * Two things are paused. Generation writes wait while the small buckets are copied, which takes milliseconds.
+ * Two things are paused. Memtable writes wait while the small buckets are copied, which takes milliseconds.
  * Physical compaction waits until the file has been sent or spooled, because both passes over the history
  * must see the same rows.
  */

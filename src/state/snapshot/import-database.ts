@@ -3,7 +3,7 @@
  * last batch is written.
  */
 import { isFirstRevision } from "../../auth/auth-state.ts";
-import type { Backend, Generation, MetaChange, Version } from "../../backend/backend.ts";
+import type { Backend, MetaChange, SealedMemtable, Version } from "../../backend/backend.ts";
 import type { BucketRoot, DatabaseFile } from "../../bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -132,7 +132,7 @@ async function importVersions(file: DatabaseFile, root: BucketRoot, writer: Batc
   }
 }
 
-/** Batches rows into generations and writes them. */
+/** Batches rows into memtables and writes them. */
 class BatchWriter {
   readonly #backend: Pick<Backend, "write">;
   readonly #onProgress: ImportOptions["onProgress"];
@@ -185,7 +185,7 @@ class BatchWriter {
   }
 
   async #write(
-    position: Omit<Generation, "versions" | "meta" | "isImport"> = {
+    position: Omit<SealedMemtable, "versions" | "meta" | "isImport"> = {
       importContinues: true,
       appliedIndex: 0 as RaftIndex,
       appliedTerm: 0 as Term,

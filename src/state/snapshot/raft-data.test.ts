@@ -17,7 +17,7 @@ describe("Raft snapshot data", () => {
       .meta("members", "2a", row)
       .meta("members_removed", "1f", "removed")
       .meta("cluster", "clusterVersion", "3.6.0");
-    await backend.write(rows.generation());
+    await backend.write(rows.memtable());
     const data = encodeRaftData(finish(copyPlainBuckets(backend)));
     assert.equal(membersFromV2Store(new TextDecoder().decode(data)).version, "3.6.0");
     const cluster = new Cluster(1n as ClusterId, 42n as MemberId, 1);

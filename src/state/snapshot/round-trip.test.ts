@@ -45,7 +45,7 @@ async function randomStore(seed: number): Promise<{ backend: Backend; maker: His
     .meta("auth", "authRevision", "\0\0\0\0\0\0\0\x02");
   maker.meta("meta", "confState", '{"voters":[9372538179322589801],"auto_leave":false}');
   if (random.chance(0.7)) maker.compactTo(1 + random.below(maker.revision));
-  await backend.write(maker.generation());
+  await backend.write(maker.memtable());
   if (random.chance(0.5)) await backend.compact(rev(maker.compactRevision));
   return { backend, maker };
 }
@@ -103,7 +103,7 @@ describe("a store as a database file", () => {
     const source = new MemoryBackend();
     const row = { id: 7n as LeaseId, ttlSeconds: 60, remainingTtlSeconds: 5 };
     const maker = new HistoryBuilder().meta("lease", leaseRowKey(row.id), latin1(encodeLeaseRow(row)));
-    await source.write(maker.generation());
+    await source.write(maker.memtable());
     const remainingAfter = async (saved: LeaseTimesOption, restored: LeaseTimesOption) => {
       const restoredBackend = new MemoryBackend();
       await importDatabase(await openBytes(snapshotOf(source, saved)), restoredBackend, restored);
@@ -120,7 +120,7 @@ describe("a store as a database file", () => {
   it("records its position as etcd does", async () => {
     const backend = new MemoryBackend();
     const maker = new HistoryBuilder().put("a", "1").put("a", "2").put("a", "3").compactTo(3);
-    await backend.write(maker.generation());
+    await backend.write(maker.memtable());
     await backend.compact(rev(2));
     assert.deepEqual(
       await rowsIn(snapshotOf(backend), "meta"),
@@ -142,7 +142,7 @@ describe("a store as a database file", () => {
     maker.meta("members", "b", '{"id":11,"peerURLs":["http://b:2380"],"isLearner":true}');
     maker.meta("members", "c", '{"id":12,"peerURLs":["http://c:2380"]}');
     maker.meta("meta", "confState", '{"voters":[10,11],"auto_leave":false}');
-    await backend.write(maker.generation());
+    await backend.write(maker.memtable());
     assert.deepEqual(
       await rowsIn(snapshotOf(backend), "members"),
       new Map([
@@ -159,7 +159,7 @@ describe("a store as a database file", () => {
       ["3.5.0", undefined],
     ] as const) {
       const backend = new MemoryBackend();
-      await backend.write(new HistoryBuilder().meta("cluster", "clusterVersion", cluster).generation());
+      await backend.write(new HistoryBuilder().meta("cluster", "clusterVersion", cluster).memtable());
       assert.equal((await rowsIn(snapshotOf(backend), "meta")).get("storageVersion"), storage);
     }
   });
@@ -200,7 +200,7 @@ describe("importing", () => {
 
   it("bumps the revision and marks all earlier revisions compacted", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryBuilder().put("a").put("b").generation());
+    await source.write(new HistoryBuilder().put("a").put("b").memtable());
     const { backend, imported } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
     assert.equal(imported.revision, 1003);
     assert.equal(backend.position.compactRevision, 1003);
@@ -211,7 +211,7 @@ describe("importing", () => {
 
   it("preserves the revision bump row across export and import", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryBuilder().put("a").put("b").generation());
+    await source.write(new HistoryBuilder().put("a").put("b").memtable());
     const { backend: bumped } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
     const bytes = snapshotOf(bumped);
     const root = (await readBuckets(await openBytes(bytes))).get("key")!;
@@ -235,7 +235,7 @@ describe("importing", () => {
   it("inserts the auth revision in key order among unknown rows", async () => {
     for (const key of ["a", "authEnabled", "authRevision", "z"]) {
       const source = new MemoryBackend();
-      await source.write(new HistoryBuilder().meta("auth", key, "x").generation());
+      await source.write(new HistoryBuilder().meta("auth", key, "x").memtable());
       const keys = [...(await rowsIn(snapshotOf(source), "auth")).keys()];
       assert.deepEqual(keys, [...new Set([key, "authRevision"])].sort());
     }
@@ -251,7 +251,7 @@ describe("importing", () => {
     const maker = new HistoryBuilder().put("a").delete("a");
     // A bumped revision has no row of its own.
     maker.revision = 4;
-    await source.write(maker.compactTo(4).generation());
+    await source.write(maker.compactTo(4).memtable());
     await source.compact(rev(4));
     const { backend } = await importInto(snapshotOf(source), {});
     assert.equal(backend.position.revision, 4);
@@ -274,7 +274,7 @@ describe("importing", () => {
 
   it("rejects a file from a newer etcd", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryBuilder().put("a").generation());
+    await source.write(new HistoryBuilder().put("a").memtable());
     const bytes = snapshotOf(source);
     const at = Buffer.from(bytes).indexOf("storageVersion3.7.0") + "storageVersion3.".length;
     bytes[at] = "8".charCodeAt(0);

@@ -104,7 +104,7 @@ export class CompactionRunner {
     });
   }
 
-  /** Starts a compaction if one is due. Call at startup and after each generation is written. */
+  /** Starts a compaction if one is due. Call at startup and after each memtable is written. */
   poke(): void {
     const { compactRevision, compactedRevision } = this.#options.backend.position;
     if (this.#running || this.#waiting || this.#abort.aborted) return;

@@ -4,7 +4,7 @@
  * The index is local to this member and is never part of the log, snapshots or hashes. A row records when a
  * revision was applied. At most one row is written per second, so all revisions between two rows were applied
  * within a second of the first row, and there are never more rows than retained revisions. A row is written
- * in the same generation as its revision and is removed when that revision is compacted.
+ * in the same memtable as its revision and is removed when that revision is compacted.
  *
  * After a restart, or while this member lags, it applies revisions that were committed at an unknown earlier
  * time. Their rows are flagged as uncertain.
@@ -83,7 +83,7 @@ export class RevisionTimes {
     this.#seen = store.revision;
   }
 
-  /** Call after entries are applied and before they are sealed into a generation. */
+  /** Call after entries are applied and before they are sealed into a memtable. */
   record(): void {
     const { revision } = this.#store;
     if (revision === this.#seen) return;

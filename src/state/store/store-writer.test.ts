@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Generation } from "../../backend/backend.ts";
+import type { SealedMemtable } from "../../backend/backend.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { emptyPutRequest } from "../../codec/put.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
@@ -12,23 +12,23 @@ import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
 /** A backend whose writes complete or fail when the test calls `complete`. */
 class HeldBackend extends MemoryBackend {
   complete: (error?: Error) => Promise<void> = async () => {};
-  /** Applied index of the last generation passed to `write`. */
+  /** Applied index of the last memtable passed to `write`. */
   lastIndex = 0;
 
-  override write(generation: Generation): Promise<void> {
-    this.lastIndex = generation.appliedIndex;
+  override write(memtable: SealedMemtable): Promise<void> {
+    this.lastIndex = memtable.appliedIndex;
     return new Promise((resolve, reject) => {
       this.complete = async (error) => {
         this.complete = async () => {};
         if (error) reject(error);
-        else resolve(super.write(generation));
+        else resolve(super.write(memtable));
         await new Promise((later) => setImmediate(later));
       };
     });
   }
 }
 
-const defaultLimits = { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 };
+const defaultLimits = { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 };
 
 function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Promise<void>) {
   const backend = new HeldBackend({});
@@ -75,7 +75,7 @@ describe("StoreWriter", () => {
     const space = Promise.withResolvers<void>();
     const { backend, writer, clock, fatal, put } = setUp(defaultLimits, () => space.promise);
     put();
-    clock.advance(defaultLimits.generationDelayMs);
+    clock.advance(defaultLimits.memtableDelayMs);
     const later = () => new Promise((resolve) => setImmediate(resolve, "waiting"));
     assert.equal(await Promise.race([writer.halt(), later()]), undefined);
     space.resolve();
@@ -83,13 +83,13 @@ describe("StoreWriter", () => {
     assert.deepEqual([backend.lastIndex, fatal], [0, []]);
   });
 
-  it("writes larger generations while writes follow each other closely", async () => {
+  it("writes larger memtables while writes follow each other closely", async () => {
     // Each put adds 201 bytes.
     const limits = {
       ...defaultLimits,
-      generationBytes: 400,
-      busyGenerationBytes: 800,
-      generationDelayMs: 5000,
+      memtableBytes: 400,
+      busyMemtableBytes: 800,
+      memtableDelayMs: 5000,
     };
     const { backend, clock, writer, put } = setUp(limits);
     const putsUntilWrite = async () => {
@@ -104,7 +104,7 @@ describe("StoreWriter", () => {
     assert.equal(await putsUntilWrite(), 2);
   });
 
-  it("releases waiters when a generation cannot be written", async () => {
+  it("releases waiters when a memtable cannot be written", async () => {
     const { backend, writer, fatal, put } = setUp();
     put();
     const flushed = assert.rejects(writer.flush(), full);
@@ -117,7 +117,7 @@ describe("StoreWriter", () => {
     await writer.halt();
   });
 
-  it("delays a small generation unless a compaction or log trimming needs it", async () => {
+  it("delays a small memtable unless a compaction or log trimming needs it", async () => {
     const { backend, clock, put, compact } = setUp();
     const written = async () => {
       await backend.complete();
@@ -139,7 +139,7 @@ describe("StoreWriter", () => {
     assert.equal(await written(), 8);
   });
 
-  it("writes immediately if the overlay limit is below the generation size", () => {
+  it("writes immediately if the overlay limit is below the memtable size", () => {
     const { backend, put } = setUp({ ...defaultLimits, overlayBytesMax: 100 });
     put();
     assert.equal(backend.lastIndex, 1);

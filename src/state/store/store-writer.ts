@@ -1,9 +1,9 @@
 /**
- * Writes applied changes from the store's overlay to the backend, one generation at a time. Each write allows
+ * Writes applied changes from the store's overlay to the backend, one memtable at a time. Each write allows
  * old WAL segments and compacted versions to be released. Responses never wait for this; only new proposals
  * do, when the overlay fills up (`admit`).
  */
-import type { Backend, Generation, Retry } from "../../backend/backend.ts";
+import type { Backend, Retry, SealedMemtable } from "../../backend/backend.ts";
 import { isStoreFull } from "../../backend/errors.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
@@ -13,15 +13,15 @@ import type { KeyValueStore } from "../../mvcc/types.ts";
 import { WritePace } from "./write-pace.ts";
 
 export interface StoreWriterLimits {
-  /** A generation is written as soon as it reaches this size. */
-  readonly generationBytes: number;
+  /** A memtable is written as soon as it reaches this size. */
+  readonly memtableBytes: number;
   /**
-   * Replaces `generationBytes` while the previous write started less than `busyMs` ago. Under heavy load, a larger
-   * generation shares each page write and sync among more changes. Default: `generationBytes`.
+   * Replaces `memtableBytes` while the previous write started less than `busyMs` ago. Under heavy load, a larger
+   * memtable shares each page write and sync among more changes. Default: `memtableBytes`.
    */
-  readonly busyGenerationBytes?: number;
-  /** How long a smaller generation waits for more changes. Even a tiny generation writes several pages. */
-  readonly generationDelayMs: number;
+  readonly busyMemtableBytes?: number;
+  /** How long a smaller memtable waits for more changes. Even a tiny memtable writes several pages. */
+  readonly memtableDelayMs: number;
   /** Overlay size at which proposals wait for the backend. */
   readonly overlayBytesMax: number;
 }
@@ -32,11 +32,11 @@ export interface StoreWriterOptions {
   readonly clock: Clock;
   readonly limits: StoreWriterLimits;
   /**
-   * A generation is written as soon as it spans this many entries, because the log can be trimmed only up to
+   * A memtable is written as soon as it spans this many entries, because the log can be trimmed only up to
    * the last write.
    */
   readonly entriesMax: number;
-  /** Called after entries are applied and before a generation is sealed. */
+  /** Called after entries are applied and before a memtable is sealed. */
   readonly recordTimes: () => void;
   /**
    * Called when the disk is full. Resolves when to retry; rejects if the server stops. By default a full disk
@@ -48,15 +48,15 @@ export interface StoreWriterOptions {
    * rejects if the server stops.
    */
   readonly beforeWrite?: (bytes: number) => Promise<void> | undefined;
-  /** Called if a generation cannot be written. No later generation is written unless `retry` succeeds. */
+  /** Called if a memtable cannot be written. No later memtable is written unless `retry` succeeds. */
   readonly onFatal: (error: Error, retry: Retry) => void;
   /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
   /** Called when the overlay has capacity again. */
   readonly onCapacity: () => void;
-  /** Called when a generation is readable in the backend. It may not be durable yet. */
+  /** Called when a memtable is readable in the backend. It may not be durable yet. */
   readonly onWritten: (applied: RaftIndex) => void;
-  /** Reports the time taken to write a generation. */
+  /** Reports the time taken to write a memtable. */
   readonly onCommitTime: (seconds: number) => void;
 }
 
@@ -69,7 +69,7 @@ interface HoldWaiter {
 }
 
 /** A low estimate, because a write that does not fit after all only fails and is repeated. */
-const diskBytesOf = ({ versions }: Generation): number =>
+const diskBytesOf = ({ versions }: SealedMemtable): number =>
   versions.reduce((bytes, { key, value }) => bytes + 2 * (key.length + 32) + value.length, 16_384);
 
 function nothingToRelease(): void {
@@ -135,19 +135,19 @@ export class StoreWriter {
     }
     if (this.#writing || this.#stopped) return;
     if (this.#isDue(overlayBytes) || this.#isAwaited()) this.#write();
-    else this.#timer ??= clock.after(limits.generationDelayMs, () => this.#write());
+    else this.#timer ??= clock.after(limits.memtableDelayMs, () => this.#write());
   }
 
   #isDue(overlayBytes: number): boolean {
     const { limits, clock } = this.#options;
     if (overlayBytes >= limits.overlayBytesMax) return true;
-    if (overlayBytes < limits.generationBytes) return false;
+    if (overlayBytes < limits.memtableBytes) return false;
     return (
-      overlayBytes >= (limits.busyGenerationBytes ?? 0) || clock.monotonicMs() - this.#writeStartMs >= busyMs
+      overlayBytes >= (limits.busyMemtableBytes ?? 0) || clock.monotonicMs() - this.#writeStartMs >= busyMs
     );
   }
 
-  /** Whether a hold, a compaction or log trimming is waiting for the next generation. */
+  /** Whether a hold, a compaction or log trimming is waiting for the next memtable. */
   #isAwaited(): boolean {
     const { store, backend, entriesMax } = this.#options;
     const { appliedIndex, compactRevision } = backend.position;
@@ -224,29 +224,29 @@ export class StoreWriter {
     const { store } = this.#options;
     if (store.writeInProgress) return; // `applied` is called when that write completes
     this.#options.recordTimes();
-    const generation = store.seal();
-    if (!generation) return;
+    const memtable = store.seal();
+    if (!memtable) return;
     this.#writing = true;
     this.#writeStartMs = this.#options.clock.monotonicMs();
     this.#pace.start(store.overlayBytes, this.#writeStartMs);
-    const write = () => this.#writeWithRetry(generation);
-    const written = () => this.#written(generation.appliedIndex);
+    const write = () => this.#writeWithRetry(memtable);
+    const written = () => this.#written(memtable.appliedIndex);
     write().then(written, (error: unknown) => this.#failed(toError(error), () => write().then(written)));
   }
 
-  async #writeWithRetry(generation: Generation): Promise<void> {
+  async #writeWithRetry(memtable: SealedMemtable): Promise<void> {
     const { backend, clock, onCommitTime, whenFull, beforeWrite } = this.#options;
     // Each attempt that fails wears the disk, so the next one waits for more space.
-    for (let bytes = diskBytesOf(generation); ; bytes *= 1.25) {
+    for (let bytes = diskBytesOf(memtable); ; bytes *= 1.25) {
       const mayWrite = beforeWrite?.(bytes);
       if (mayWrite) await this.#waitForSpace(mayWrite);
       const startMs = clock.monotonicMs();
       try {
-        await backend.write(generation);
+        await backend.write(memtable);
         onCommitTime((clock.monotonicMs() - startMs) / 1000);
         return;
       } catch (error) {
-        // A failed write leaves no part of the generation in the store, so it can be retried.
+        // A failed write leaves no part of the memtable in the store, so it can be retried.
         if (!isStoreFull(error) || !whenFull) throw error;
         await this.#waitForSpace(whenFull(error));
       }

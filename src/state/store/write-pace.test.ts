@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { versionOverheadBytes } from "../../mvcc/overlay/generation.ts";
+import { versionOverheadBytes } from "../../mvcc/overlay/memtable.ts";
 import { WritePace } from "./write-pace.ts";
 
 const entryBytes = 300;
@@ -16,7 +16,7 @@ const entries = (count: number, length = entryBytes): Entry[] =>
     data: new Uint8Array(length),
   }));
 
-/** The previous generation was 1 MB and took one second. The next, of equal size, starts at 1000 ms. */
+/** The previous memtable was 1 MB and took one second. The next, of equal size, starts at 1000 ms. */
 function setUp() {
   const pace = new WritePace();
   pace.start(1_000_000, 0);
@@ -54,7 +54,7 @@ describe("WritePace", () => {
     assert.ok(capacityBytes > -bytesEach);
   });
 
-  it("ignores an empty generation when estimating throughput", () => {
+  it("ignores an empty memtable when estimating throughput", () => {
     const pace = setUp();
     pace.end(2000);
     pace.start(0, 2000);

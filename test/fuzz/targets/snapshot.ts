@@ -12,9 +12,9 @@ import type { Target } from "../target.ts";
 export async function open(): Promise<Target> {
   const backend = new MemoryBackend();
   const history = new HistoryBuilder().put("a").put("b").delete("a").put("a").put("b");
-  await backend.write(history.generation());
+  await backend.write(history.memtable());
   const early = snapshotOf(backend);
-  await backend.write(history.compactTo(4).generation());
+  await backend.write(history.compactTo(4).memtable());
   await backend.compact(4 as Revision);
   return {
     seeds: [early, snapshotOf(backend)],

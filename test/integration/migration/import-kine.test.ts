@@ -128,12 +128,12 @@ async function failure(from: string): Promise<string> {
 }
 
 describe("etclite utl import-kine", () => {
-  const tombstones: readonly (readonly [generation: string, nameType: string, tombstone: Row])[] = [
+  const tombstones: readonly (readonly [memtable: string, nameType: string, tombstone: Row])[] = [
     ["0.17", "TEXT", [6, "a", 0, 1, 3, 5, 0, null]],
     ["0.13", "INTEGER", [6, "a", 0, 1, 3, 5, 3600, "a3"]],
   ];
-  for (const [generation, nameType, tombstone] of tombstones) {
-    it(`preserves the history and leases of kine ${generation}`, { timeout }, async () => {
+  for (const [memtable, nameType, tombstone] of tombstones) {
+    it(`preserves the history and leases of kine ${memtable}`, { timeout }, async () => {
       const rows: Row[] = [
         compactedAt(0),
         create(2, "42", null),

@@ -20,12 +20,12 @@ const indexBeforeData: InjectedEtcdBug = {
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
-    store.write = async (generation) => {
-      if (!generation.isImport) {
+    store.write = async (memtable) => {
+      if (!memtable.isImport) {
         const { revision, compactRevision } = store.position;
-        await write({ ...generation, versions: [], meta: [], revision, compactRevision });
+        await write({ ...memtable, versions: [], meta: [], revision, compactRevision });
       }
-      await write(generation);
+      await write(memtable);
     };
   },
 };
@@ -70,12 +70,12 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
       await defragment();
       isDefragmented = true;
     };
-    store.write = async (generation) => {
+    store.write = async (memtable) => {
       if (isDefragmented) {
         const { appliedIndex, appliedTerm } = store.position;
-        await write({ ...generation, appliedIndex, appliedTerm });
-        await write({ ...generation, versions: [], meta: [] });
-      } else await write(generation);
+        await write({ ...memtable, appliedIndex, appliedTerm });
+        await write({ ...memtable, versions: [], meta: [] });
+      } else await write(memtable);
     };
   },
 };
@@ -122,9 +122,9 @@ const eventsFromTwoLayers: InjectedEtcdBug = {
     const { changes, seal, dropSealed } = store;
     let sealed: readonly Version[] = [];
     store.seal = () => {
-      const generation = seal.call(store);
-      if (generation) sealed = generation.versions;
-      return generation;
+      const memtable = seal.call(store);
+      if (memtable) sealed = memtable.versions;
+      return memtable;
     };
     store.dropSealed = () => {
       sealed = [];

@@ -6,7 +6,7 @@ import { ClusterClient } from "./cluster-client.ts";
 export const behindName = "m1";
 const settings = {
   snapshotCount: 20,
-  storeLimits: { generationBytes: 500, generationDelayMs: 20, overlayBytesMax: 20_000 },
+  storeLimits: { memtableBytes: 500, memtableDelayMs: 20, overlayBytesMax: 20_000 },
 };
 
 /** Starts a cluster with one partitioned member, which needs a snapshot once the partition heals. */

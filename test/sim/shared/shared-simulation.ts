@@ -64,8 +64,8 @@ export class SharedSimulation {
     const { seed, faults, bug, log } = options;
     const random = new Prng(seed, 3);
     const storeLimits = {
-      generationBytes: 200 + random.below(4_000),
-      generationDelayMs: 10 + random.below(200),
+      memtableBytes: 200 + random.below(4_000),
+      memtableDelayMs: 10 + random.below(200),
       overlayBytesMax: 4_000 + random.below(20_000),
     };
     const settings = { storeLimits, logBytesMax: 2_000, watchProgressIntervalMs: random.pick([300, 10_000]) };

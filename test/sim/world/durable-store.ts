@@ -11,13 +11,13 @@ import type {
   CompactionProgress,
   CorruptionJournal,
   CorruptionRecord,
-  Generation,
   KeyMetadata,
   KeySpan,
   Retry,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
+  SealedMemtable,
   Version,
   VersionSize,
 } from "../../../src/backend/backend.ts";
@@ -27,11 +27,11 @@ import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
 import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 
-type Written = { readonly generation: Generation } | { readonly compact: Revision };
+type Written = { readonly memtable: SealedMemtable } | { readonly compact: Revision };
 
 /** A store's state on disk. */
 export interface StoreImage {
-  /** Generations and compactions, in write order. */
+  /** Memtables and compactions, in write order. */
   readonly written: Written[];
   /** How many elements of `written` are durable. */
   durableCount: number;
@@ -74,7 +74,7 @@ export async function openDurableStore(image: StoreImage, delay: Delay): Promise
   let opening = true;
   const inner = new MemoryBackend({ pause: () => (opening ? Promise.resolve() : delay("step")) });
   for (const step of image.written) {
-    if ("generation" in step) await inner.write(step.generation);
+    if ("memtable" in step) await inner.write(step.memtable);
     else await inner.compact(step.compact);
   }
   opening = false;
@@ -177,17 +177,17 @@ export class DurableStore implements Backend {
     return this.#read(() => this.#inner.meta(bucket, after, limit));
   }
 
-  write(generation: Generation): Promise<void> {
-    const written = this.#writes.then(() => this.#write(generation));
+  write(memtable: SealedMemtable): Promise<void> {
+    const written = this.#writes.then(() => this.#write(memtable));
     this.#writes = written.catch(() => {});
     return written;
   }
 
-  async #write(generation: Generation): Promise<void> {
+  async #write(memtable: SealedMemtable): Promise<void> {
     await this.#delay("write");
     this.#checkDisk();
-    await this.#inner.write(generation);
-    this.#image.written.push({ generation });
+    await this.#inner.write(memtable);
+    this.#image.written.push({ memtable });
   }
 
   async sync(): Promise<void> {

@@ -504,7 +504,7 @@ const defaultSettings: RaftServerSettings = {
   maxRequestBytes: 1_572_864,
   maxTxnOps: 128,
   quotaBackendBytes: 0,
-  storeLimits: { generationBytes: 3000, generationDelayMs: 50, overlayBytesMax: 20_000 },
+  storeLimits: { memtableBytes: 3000, memtableDelayMs: 50, overlayBytesMax: 20_000 },
   watchProgressIntervalMs: 10_000,
   logBytesMax: 1_000_000,
   cacheBytes: 10_000,

@@ -1,9 +1,9 @@
 /**
- * One generation of the overlay: the changes of consecutive log entries that are not yet in the backend. A
- * generation is append-only, and uncommitted versions (those above the store's revision) are at its end. A
- * generation and a revision therefore form a snapshot.
+ * One memtable of the overlay: the changes of consecutive log entries that are not yet in the backend. A
+ * memtable is append-only, and uncommitted versions (those above the store's revision) are at its end. A
+ * memtable and a revision therefore form a snapshot.
  */
-import type { BinaryKey, Generation, MetaChange, Version } from "../../backend/backend.ts";
+import type { BinaryKey, MetaChange, SealedMemtable, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { binarySearch } from "../../lib/binary-search.ts";
@@ -17,7 +17,7 @@ export const versionOverheadBytes = 200;
 /** Memory used by a metadata row in addition to its key and value. */
 export const metaOverheadBytes = 100;
 
-/** A version in the overlay, linked to the earlier versions of its key in the same generation. */
+/** A version in the overlay, linked to the earlier versions of its key in the same memtable. */
 export class OverlayVersion implements Version {
   readonly key: BinaryKey;
   readonly keyBytes: Uint8Array;
@@ -63,7 +63,7 @@ export class OverlayVersion implements Version {
 /**
  * Copies `view` if it is a small part of a large buffer. Keys and values are views into the buffer that they
  * arrived in, which may hold many messages. Such a view would retain the entire buffer, unaccounted for, for
- * the lifetime of the generation.
+ * the lifetime of the memtable.
  */
 export function ownBytes(view: Uint8Array): Uint8Array {
   if (view.byteOffset === 0 || view.buffer.byteLength <= 2 * view.length + viewSlackBytes) return view;
@@ -95,18 +95,18 @@ export const tombstone: VersionContent = {
   value: noBytes,
 };
 
-/** A key and its versions within one generation. */
+/** A key and its versions within one memtable. */
 export class KeyChain {
   readonly key: BinaryKey;
   /** The key's bytes from the first request that wrote it. All versions share this copy. */
   readonly keyBytes: Uint8Array;
   /**
-   * Whether the key was live just before this generation. Lets a count combine overlay and backend without a
+   * Whether the key was live just before this memtable. Lets a count combine overlay and backend without a
    * backend lookup per key.
    */
   readonly wasLive: boolean;
   latest: OverlayVersion | undefined = undefined;
-  /** The revision from which scans skip this chain, because this or the next generation has deleted the key. */
+  /** The revision from which scans skip this chain, because this or the next memtable has deleted the key. */
   liveUntil = stillLive;
 
   constructor(key: BinaryKey, keyBytes: Uint8Array, wasLive: boolean) {
@@ -126,8 +126,8 @@ export class KeyChain {
   }
 }
 
-export class OverlayGeneration {
-  /** The latest revision of the layers below this generation. */
+export class Memtable {
+  /** The latest revision of the layers below this memtable. */
   readonly baseRevision: Revision;
   readonly chains = new Map<BinaryKey, KeyChain>();
   readonly ordered = new ChainIndex<KeyChain>();
@@ -136,13 +136,13 @@ export class OverlayGeneration {
   /** The latest value by bucket and key. Undefined marks a deletion. */
   readonly meta = new Map<string, Map<BinaryKey, Uint8Array | undefined>>();
   /**
-   * Keys that were attached to each lease at some point in this generation. They may have been detached
+   * Keys that were attached to each lease at some point in this memtable. They may have been detached
    * since.
    */
   readonly leaseKeys = new Map<LeaseId, Set<BinaryKey>>();
   /**
-   * Keys that were in the hot cache when they entered this generation. They return to the cache when the
-   * generation is dropped.
+   * Keys that were in the hot cache when they entered this memtable. They return to the cache when the
+   * memtable is dropped.
    */
   readonly hotKeys = new Set<BinaryKey>();
   /** The greatest key in `chains`, or "" if there is none. */
@@ -164,7 +164,7 @@ export class OverlayGeneration {
     return chain;
   }
 
-  /** Returns the chain of `key`, unless no key was deleted in this generation. That saves hashing the key. */
+  /** Returns the chain of `key`, unless no key was deleted in this memtable. That saves hashing the key. */
   chainIfDeleted(key: BinaryKey): KeyChain | undefined {
     return this.#hasTombstones ? this.chains.get(key) : undefined;
   }
@@ -188,7 +188,7 @@ export class OverlayGeneration {
   }
 
   /**
-   * Returns the bytes to keep for a value. One read from a peer holds several large values, so the generation keeps
+   * Returns the bytes to keep for a value. One read from a peer holds several large values, so the memtable keeps
    * that buffer instead of copies, and accounts for all of it.
    */
   #retain(value: Uint8Array): Uint8Array {
@@ -231,13 +231,13 @@ export class OverlayGeneration {
     return binarySearch(versions.length, (at) => versions[at]!.modRevision > revision);
   }
 
-  /** Returns this generation in the form that `Backend.write` accepts. */
-  toBackendGeneration(at: {
+  /** Returns this memtable in the form that `Backend.write` accepts. */
+  toSealed(at: {
     readonly appliedIndex: RaftIndex;
     readonly appliedTerm: Term;
     readonly revision: Revision;
     readonly compactRevision: Revision;
-  }): Generation {
+  }): SealedMemtable {
     const meta: MetaChange[] = [];
     for (const [bucket, rows] of this.meta) {
       for (const [key, value] of rows) meta.push({ bucket, key, value });

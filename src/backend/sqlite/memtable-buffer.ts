@@ -1,5 +1,5 @@
 /**
- * Encodes a generation as one buffer that the writer thread reads without copying.
+ * Encodes a memtable as one buffer that the writer thread reads without copying.
  *
  * header   8 numbers (float64)
  *   rows     48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
@@ -10,7 +10,7 @@
  * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
  */
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import type { Generation } from "../backend.ts";
+import type { SealedMemtable } from "../backend.ts";
 import { blocksOf, largeValueBytesMin } from "./value-file.ts";
 
 const headerFloats = 8;
@@ -18,11 +18,11 @@ const rowFloats = 6;
 const changeWords = 4;
 
 /** `allocate` returns a buffer of at least `bytes`. Both sizes are multiples of 8. */
-export function encodeGeneration(
-  generation: Generation,
+export function encodeMemtable(
+  memtable: SealedMemtable,
   allocate: (bytes: number) => ArrayBufferLike = (bytes) => new ArrayBuffer(bytes),
 ): ArrayBufferLike {
-  const { versions, meta } = generation;
+  const { versions, meta } = memtable;
   const rowsAt = headerFloats * 8;
   const changesAt = rowsAt + versions.length * rowFloats * 8;
   let size = changesAt + meta.length * changeWords * 4;
@@ -36,12 +36,12 @@ export function encodeGeneration(
   const bytes = new Uint8Array(buffer);
   floats[0] = versions.length;
   floats[1] = meta.length;
-  floats[2] = generation.appliedIndex;
-  floats[3] = generation.appliedTerm;
-  floats[4] = generation.revision;
-  floats[5] = generation.compactRevision;
+  floats[2] = memtable.appliedIndex;
+  floats[3] = memtable.appliedTerm;
+  floats[4] = memtable.revision;
+  floats[5] = memtable.compactRevision;
   floats[6] = size;
-  floats[7] = generation.isImport ? (generation.importContinues ? 2 : 1) : 0;
+  floats[7] = memtable.isImport ? (memtable.importContinues ? 2 : 1) : 0;
 
   let at = bytesAt;
   for (let i = 0; i < versions.length; i++) {
@@ -86,9 +86,9 @@ function writeString(bytes: Uint8Array, at: number, text: string): number {
 }
 
 /**
- * Decodes the output of `encodeGeneration`. Rows are accessed by index, without allocating an object per row.
+ * Decodes the output of `encodeMemtable`. Rows are accessed by index, without allocating an object per row.
  */
-export class GenerationReader {
+export class MemtableReader {
   readonly rowCount: number;
   readonly changeCount: number;
   readonly appliedIndex: RaftIndex;

@@ -3,20 +3,20 @@ import { describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
 import { bytes } from "../testing/requests.ts";
-import { OverlayGeneration } from "./generation.ts";
 import { HotCache } from "./hot-cache.ts";
+import { Memtable } from "./memtable.ts";
 
 const content = { createRevision: 2 as Revision, version: 1, lease: noLease, value: bytes("v") };
 
 describe("KeyChain", () => {
   it("finds the version at any revision in few steps", () => {
-    const generation = new OverlayGeneration(1 as Revision);
-    const chain = generation.addChain("k", bytes("k"), false);
+    const memtable = new Memtable(1 as Revision);
+    const chain = memtable.addChain("k", bytes("k"), false);
     const count = 5000;
     // Two changes at every third revision; the second one must be found.
-    for (let i = 0; i < count; i++) generation.append(chain, (3 * (i >> 1) + 3) as Revision, i & 1, content);
+    for (let i = 0; i < count; i++) memtable.append(chain, (3 * (i >> 1) + 3) as Revision, i & 1, content);
     for (let revision = 0; revision < (3 * count) / 2 + 3; revision += 7) {
-      const expected = generation.versions.findLast((v) => v.modRevision <= revision);
+      const expected = memtable.versions.findLast((v) => v.modRevision <= revision);
       assert.equal(chain.at(revision as Revision), expected, `at ${revision}`);
     }
     let moves = 0;
@@ -25,50 +25,50 @@ describe("KeyChain", () => {
   });
 
   it("does not retain the large buffer that a key and value arrived in", () => {
-    const generation = new OverlayGeneration(1 as Revision);
+    const memtable = new Memtable(1 as Revision);
     const chunk = new Uint8Array(65536).fill(7);
-    const chain = generation.addChain("k", chunk.subarray(100, 101), false);
+    const chain = memtable.addChain("k", chunk.subarray(100, 101), false);
     const value = chunk.subarray(200, 210);
-    const version = generation.append(chain, 2 as Revision, 0, { ...content, value });
+    const version = memtable.append(chain, 2 as Revision, 0, { ...content, value });
     assert.equal(version.keyBytes.buffer.byteLength, 1);
     assert.equal(version.value.buffer.byteLength, 10);
     assert.deepEqual(version.value, value);
     const message = new Uint8Array(300);
-    const own = generation.append(chain, 3 as Revision, 0, { ...content, value: message.subarray(40) });
+    const own = memtable.append(chain, 3 as Revision, 0, { ...content, value: message.subarray(40) });
     assert.equal(own.value.buffer, message.buffer, "a view that fills most of its buffer is not copied");
   });
 
   it("shares the buffer of large values, and counts all of it once", () => {
-    const generation = new OverlayGeneration(1 as Revision);
-    const chain = generation.addChain("k", bytes("k"), false);
+    const memtable = new Memtable(1 as Revision);
+    const chain = memtable.addChain("k", bytes("k"), false);
     const chunk = new Uint8Array(500_000);
     const put = (start: number, end: number) =>
-      generation.append(chain, 2 as Revision, 0, { ...content, value: chunk.subarray(start, end) }).value;
+      memtable.append(chain, 2 as Revision, 0, { ...content, value: chunk.subarray(start, end) }).value;
     for (const start of [0, 100_000, 200_000]) {
       assert.equal(put(start, start + 100_000).buffer, chunk.buffer);
-      assert.ok(generation.bytes >= 500_000 && generation.bytes < 501_000, `${generation.bytes} bytes`);
+      assert.ok(memtable.bytes >= 500_000 && memtable.bytes < 501_000, `${memtable.bytes} bytes`);
     }
     assert.equal(put(300_000, 320_000).buffer.byteLength, 20_000);
   });
 
   it("finds the first version after a revision", () => {
-    const generation = new OverlayGeneration(1 as Revision);
-    const chain = generation.addChain("k", bytes("k"), false);
-    for (const revision of [2, 2, 5, 6]) generation.append(chain, revision as Revision, 0, content);
+    const memtable = new Memtable(1 as Revision);
+    const chain = memtable.addChain("k", bytes("k"), false);
+    for (const revision of [2, 2, 5, 6]) memtable.append(chain, revision as Revision, 0, content);
     assert.deepEqual(
-      [0, 1, 2, 3, 4, 5, 6, 7].map((revision) => generation.firstAfter(revision as Revision)),
+      [0, 1, 2, 3, 4, 5, 6, 7].map((revision) => memtable.firstAfter(revision as Revision)),
       [0, 0, 2, 2, 2, 3, 4, 4],
     );
   });
 
   it("tracks its size when metadata is replaced", () => {
-    const generation = new OverlayGeneration(1 as Revision);
-    generation.setMeta({ bucket: "b", key: "k", value: new Uint8Array(1000) });
-    const large = generation.bytes;
-    generation.setMeta({ bucket: "b", key: "k", value: new Uint8Array(10) });
-    assert.equal(generation.bytes, large - 990);
-    generation.setMeta({ bucket: "b", key: "k", value: undefined });
-    assert.equal(generation.bytes, large - 1000);
+    const memtable = new Memtable(1 as Revision);
+    memtable.setMeta({ bucket: "b", key: "k", value: new Uint8Array(1000) });
+    const large = memtable.bytes;
+    memtable.setMeta({ bucket: "b", key: "k", value: new Uint8Array(10) });
+    assert.equal(memtable.bytes, large - 990);
+    memtable.setMeta({ bucket: "b", key: "k", value: undefined });
+    assert.equal(memtable.bytes, large - 1000);
   });
 });
 

@@ -1,5 +1,5 @@
 /**
- * Writes one generation inside the caller's transaction.
+ * Writes one memtable inside the caller's transaction.
  *
  * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys share
  * pages, which keeps scattered writes cheap.
@@ -8,10 +8,10 @@ import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts";
-import type { GenerationReader } from "./generation-buffer.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
+import type { MemtableReader } from "./memtable-buffer.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { isMilestone, tableOf } from "./schema.ts";
 import type { State } from "./state.ts";
@@ -19,7 +19,7 @@ import { largeValueBytesMin } from "./value-file.ts";
 import type { ValueWriter } from "./value-writer.ts";
 import { keyName } from "./verify-row.ts";
 
-export class GenerationWriter {
+export class MemtableWriter {
   readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #keys: KeyCollector;
@@ -59,32 +59,32 @@ export class GenerationWriter {
   }
 
   /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
-  apply(generation: GenerationReader, state: State, pause: () => void): State {
-    const { rowCount } = generation;
-    checkOrder(generation, state);
-    this.#values.reserve(generation.largeValueBlocks);
+  apply(memtable: MemtableReader, state: State, pause: () => void): State {
+    const { rowCount } = memtable;
+    checkOrder(memtable, state);
+    this.#values.reserve(memtable.largeValueBlocks);
     // Buffering metadata during an import is only correct if the table started empty.
-    if (generation.importContinues && state.next_seq === 1) {
+    if (memtable.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
-    if (this.#import === undefined) this.#applyRows(generation, state.next_seq);
-    else this.#importRows(this.#import, generation, state.next_seq, pause);
-    for (const { bucket, key, value } of generation.changes()) this.#meta.set(bucket, key, value);
+    if (this.#import === undefined) this.#applyRows(memtable, state.next_seq);
+    else this.#importRows(this.#import, memtable, state.next_seq, pause);
+    for (const { bucket, key, value } of memtable.changes()) this.#meta.set(bucket, key, value);
     return {
       ...state,
-      revision: generation.revision,
-      applied_index: generation.appliedIndex,
-      applied_term: generation.appliedTerm,
-      compact_revision: generation.compactRevision,
+      revision: memtable.revision,
+      applied_index: memtable.appliedIndex,
+      applied_term: memtable.appliedTerm,
+      compact_revision: memtable.compactRevision,
       next_seq: state.next_seq + rowCount,
     };
   }
 
-  #applyRows(generation: GenerationReader, firstSeq: number): void {
-    const { rowCount } = generation;
-    const { keys, lastRowOf, before } = groupByKey(generation);
+  #applyRows(memtable: MemtableReader, firstSeq: number): void {
+    const { rowCount } = memtable;
+    const { keys, lastRowOf, before } = groupByKey(memtable);
     const work: Work = {
-      generation,
+      memtable,
       before,
       firstSeq,
       prev: new Float64Array(rowCount),
@@ -93,23 +93,18 @@ export class GenerationWriter {
     };
     for (const key of keys) this.#applyKey(work, key, lastRowOf.get(key)!);
     for (let row = 0; row < rowCount; row++) {
-      this.#appendLog(generation, row, firstSeq + row, { prev: work.prev[row]!, chain: work.chain[row]! });
+      this.#appendLog(memtable, row, firstSeq + row, { prev: work.prev[row]!, chain: work.chain[row]! });
     }
   }
 
-  #importRows(
-    importer: ImportWriter,
-    generation: GenerationReader,
-    firstSeq: number,
-    pause: () => void,
-  ): void {
-    assert(generation.isImport, "sqlite: regular write during an unfinished import");
-    for (let row = 0; row < generation.rowCount; row++) {
+  #importRows(importer: ImportWriter, memtable: MemtableReader, firstSeq: number, pause: () => void): void {
+    assert(memtable.isImport, "sqlite: regular write during an unfinished import");
+    for (let row = 0; row < memtable.rowCount; row++) {
       if (importer.isFull) importer.flush(pause);
       const seq = firstSeq + row;
-      this.#appendLog(generation, row, seq, importer.add(generation, row, seq));
+      this.#appendLog(memtable, row, seq, importer.add(memtable, row, seq));
     }
-    if (generation.importContinues) return;
+    if (memtable.importContinues) return;
     importer.end(pause);
     this.#import = undefined;
   }
@@ -118,13 +113,13 @@ export class GenerationWriter {
    * Links the new versions of one key to each other and to the stored version, and stores its metadata.
    */
   #applyKey(work: Work, text: string, lastRow: number): void {
-    const { generation, before, firstSeq, prev, chain } = work;
+    const { memtable, before, firstSeq, prev, chain } = work;
     // Oldest first, for the links.
     const rows = [lastRow];
     for (let row = before[lastRow]!; row >= 0; row = before[row]!) rows.push(row);
     rows.reverse();
-    const key = generation.key(lastRow);
-    const previous = this.#stored(work, text, key, generation.version(rows[0]!) === 1);
+    const key = memtable.key(lastRow);
+    const previous = this.#stored(work, text, key, memtable.version(rows[0]!) === 1);
     let previousSeq = previous?.seq ?? 0;
     let position = previous === undefined ? 0 : previous.chain + 1;
     for (const row of rows) {
@@ -134,14 +129,14 @@ export class GenerationWriter {
       if (isMilestone(position)) this.#insertMilestone.run(key, previousSeq);
       position++;
     }
-    const metadata = metadataOf(generation, lastRow, firstSeq + lastRow, position - 1);
+    const metadata = metadataOf(memtable, lastRow, firstSeq + lastRow, position - 1);
     const storedIn = previous && tableOf(previous.version);
     // Storing a live key fails if the key is live already, but storing a tombstone would not.
     if (metadata.version === 0 && storedIn !== "cur" && this.#keyTables.cur.get(key))
       throw inconsistentVersion(this.#file, key);
     this.#keyTables.store(key, metadata, storedIn);
     if (storedIn !== tableOf(metadata.version)) this.#keys.add(key);
-    this.#moveLease(key, previous?.lease ?? null, generation.lease(lastRow));
+    this.#moveLease(key, previous?.lease ?? null, memtable.lease(lastRow));
   }
 
   #moveLease(key: Uint8Array, from: Uint8Array | null, to: Uint8Array | null): void {
@@ -159,7 +154,7 @@ export class GenerationWriter {
 
   /** Reads and verifies the key's stored metadata. `creates` states that the key is not live. */
   #stored(work: Work, text: string, key: Uint8Array, creates: boolean): StoredMetadata | undefined {
-    const { isImport } = work.generation;
+    const { isImport } = work.memtable;
     const { cur, tombstone } = this.#keyTables;
     if (isImport || !creates) {
       const row = cur.get(key);
@@ -178,11 +173,11 @@ export class GenerationWriter {
     return work.nextTombstone === text ? tombstone.get(key) : undefined;
   }
 
-  #appendLog(generation: GenerationReader, row: number, seq: number, { prev, chain }: Link): void {
-    const key = generation.key(row);
-    const bytes = generation.value(row);
+  #appendLog(memtable: MemtableReader, row: number, seq: number, { prev, chain }: Link): void {
+    const key = memtable.key(row);
+    const bytes = memtable.value(row);
     const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
-    const metadata = metadataOf(generation, row, seq, chain);
+    const metadata = metadataOf(memtable, row, seq, chain);
     const { main, sub, create_rev, version, lease } = metadata;
     const checksum = metadataChecksum(metadata, prev, key);
     const storedValueChecksum = valueChecksum(value, checksum);
@@ -203,9 +198,9 @@ export class GenerationWriter {
   }
 }
 
-/** A generation and the links computed for its rows. */
+/** A memtable and the links computed for its rows. */
 interface Work {
-  readonly generation: GenerationReader;
+  readonly memtable: MemtableReader;
   /** For each row, the index of the previous row with the same key, or -1. */
   readonly before: Int32Array;
   /** The seq of row 0. */
@@ -217,31 +212,31 @@ interface Work {
   nextTombstone: string | null;
 }
 
-function metadataOf(generation: GenerationReader, row: number, seq: number, chain: number) {
+function metadataOf(memtable: MemtableReader, row: number, seq: number, chain: number) {
   return {
     seq,
-    main: generation.main(row),
-    sub: generation.sub(row),
-    create_rev: generation.createRevision(row),
-    version: generation.version(row),
-    lease: generation.lease(row),
+    main: memtable.main(row),
+    sub: memtable.sub(row),
+    create_rev: memtable.createRevision(row),
+    version: memtable.version(row),
+    lease: memtable.lease(row),
     chain,
   };
 }
 
-function checkOrder(generation: GenerationReader, state: State): void {
+function checkOrder(memtable: MemtableReader, state: State): void {
   let main = state.revision;
   let sub = Number.POSITIVE_INFINITY;
-  for (let row = 0; row < generation.rowCount; row++) {
-    const rowMain = generation.main(row);
-    const rowSub = generation.sub(row);
+  for (let row = 0; row < memtable.rowCount; row++) {
+    const rowMain = memtable.main(row);
+    const rowSub = memtable.sub(row);
     assert(rowMain > main || (rowMain === main && rowSub > sub), `version ${rowMain}.${rowSub} is not newer`);
     main = rowMain;
     sub = rowSub;
   }
-  assert(generation.revision >= main, `revision ${generation.revision} is older than its versions`);
-  assert(generation.appliedIndex >= state.applied_index, "applied index decreased");
-  assert(generation.compactRevision >= state.compact_revision, "compact revision decreased");
+  assert(memtable.revision >= main, `revision ${memtable.revision} is older than its versions`);
+  assert(memtable.appliedIndex >= state.applied_index, "applied index decreased");
+  assert(memtable.compactRevision >= state.compact_revision, "compact revision decreased");
 }
 
 interface Grouped {
@@ -252,11 +247,11 @@ interface Grouped {
   readonly before: Int32Array;
 }
 
-function groupByKey(generation: GenerationReader): Grouped {
+function groupByKey(memtable: MemtableReader): Grouped {
   const lastRowOf = new Map<string, number>();
-  const before = new Int32Array(generation.rowCount);
-  for (let row = 0; row < generation.rowCount; row++) {
-    const key = generation.keyText(row);
+  const before = new Int32Array(memtable.rowCount);
+  for (let row = 0; row < memtable.rowCount; row++) {
+    const key = memtable.keyText(row);
     before[row] = lastRowOf.get(key) ?? -1;
     lastRowOf.set(key, row);
   }
