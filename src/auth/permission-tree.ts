@@ -38,11 +38,11 @@ type Side = 0 | 1;
 const [left, right] = [0, 1] as const;
 const opposite = (side: Side): Side => (side === left ? right : left);
 
-class Node implements Interval {
+class PermissionNode implements Interval {
   readonly from: string;
   readonly to: string;
-  readonly children: [Node | undefined, Node | undefined] = [undefined, undefined];
-  parent: Node | undefined;
+  readonly children: [PermissionNode | undefined, PermissionNode | undefined] = [undefined, undefined];
+  parent: PermissionNode | undefined;
   isRed = true;
   /** The largest `to` in this node's subtree. */
   lastTo: string;
@@ -54,12 +54,12 @@ class Node implements Interval {
 }
 
 export class PermissionTree {
-  #root: Node | undefined;
+  #root: PermissionNode | undefined;
 
   /** Builds the tree from those `permissions` that allow `access`. */
   constructor(permissions: Iterable<KeyPermission>, access: Access) {
     for (const { type, key, rangeEnd } of permissions) {
-      if (allows(type, access)) this.#insert(new Node(intervalOf(key, rangeEnd)));
+      if (allows(type, access)) this.#insert(new PermissionNode(intervalOf(key, rangeEnd)));
     }
     if (this.#root !== undefined) findLast(this.#root);
   }
@@ -72,7 +72,7 @@ export class PermissionTree {
     return rangeEnd.length === 0 ? this.#intersects(query) : this.#contains(query);
   }
 
-  #insert(node: Node): void {
+  #insert(node: PermissionNode): void {
     let side: Side = left;
     for (let next = this.#root; next !== undefined; next = next.children[side]) {
       node.parent = next;
@@ -84,11 +84,11 @@ export class PermissionTree {
   }
 
   /** Restores the invariant that no red node has a red parent. */
-  #balance(node: Node): void {
+  #balance(node: PermissionNode): void {
     let { parent } = node;
     while (parent?.isRed === true) {
       // The root is black, so a red node has a parent.
-      const above: Node = parent.parent!;
+      const above: PermissionNode = parent.parent!;
       const side = sideBelow(above, parent);
       const uncle = above.children[opposite(side)];
       above.isRed = true;
@@ -110,7 +110,7 @@ export class PermissionTree {
   }
 
   /** Rotates `node` down to `side`; its child on the other side replaces it. */
-  #rotate(node: Node, side: Side): void {
+  #rotate(node: PermissionNode, side: Side): void {
     const risen = node.children[opposite(side)]!;
     const moved = risen.children[side];
     const above = node.parent;
@@ -156,11 +156,11 @@ function comesBefore(a: Interval, b: Interval): boolean {
   return a.from < b.from || (a.from === b.from && a.to < b.to);
 }
 
-function sideBelow(parent: Node, child: Node): Side {
+function sideBelow(parent: PermissionNode, child: PermissionNode): Side {
   return parent.children[left] === child ? left : right;
 }
 
-function findLast(node: Node): string {
+function findLast(node: PermissionNode): string {
   for (const child of node.children) {
     const lastTo = child && findLast(child);
     if (lastTo !== undefined && lastTo > node.lastTo) node.lastTo = lastTo;
@@ -180,7 +180,11 @@ function compare(a: Interval, b: Interval): -1 | 0 | 1 {
 /**
  * Visits the intervals that overlap `query` in order. Stops and returns false when `onOverlap` returns false.
  */
-function visit(node: Node | undefined, query: Interval, onOverlap: (interval: Interval) => boolean): boolean {
+function visit(
+  node: PermissionNode | undefined,
+  query: Interval,
+  onOverlap: (interval: Interval) => boolean,
+): boolean {
   if (node === undefined) return true;
   const [before, after] = node.children;
   const side = compare(query, node);

@@ -8,7 +8,7 @@ export const blockBytes = 64 * 1024;
 /** 4 MiB in total. A tree traversal only revisits the ancestors of the current leaf. */
 const blocksMax = 64;
 
-export class BlockCache {
+export class FileBlockCache {
   readonly #file: Pick<DiskFile, "read">;
   readonly #sizeBytes: number;
   /** In insertion order, oldest first. */

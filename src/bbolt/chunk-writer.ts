@@ -7,7 +7,7 @@ import { pageBytes } from "./format.ts";
 /** A multiple of the page size. */
 export const chunkBytes = 64 * 1024;
 
-export class ChunkWriter {
+export class FileChunkWriter {
   #chunk = new Uint8Array(0);
   #view = new DataView(this.#chunk.buffer);
   #at = 0;

@@ -4,7 +4,7 @@
  */
 import { concatBytes } from "../lib/bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
-import { BlockCache } from "./block-cache.ts";
+import { FileBlockCache } from "./block-cache.ts";
 import type { BlockChecksums } from "./block-checksums.ts";
 import {
   BboltCorruptError,
@@ -40,7 +40,7 @@ export class DatabaseFile {
   readonly path: string;
   readonly meta: Meta;
   readonly #file: PageSource;
-  readonly #blocks: BlockCache;
+  readonly #blocks: FileBlockCache;
   /** The pages from this one on can only be read in order, from `#tail`. */
   readonly #tailPage: number;
   #tail: FileTail | undefined;
@@ -49,7 +49,7 @@ export class DatabaseFile {
     this.path = path;
     this.meta = meta;
     this.#file = file;
-    this.#blocks = new BlockCache(file, sizeBytes);
+    this.#blocks = new FileBlockCache(file, sizeBytes);
     this.#tailPage = Math.min(meta.pageCount, Math.floor(sizeBytes / meta.pageBytes));
   }
 

@@ -7,7 +7,7 @@ import { assert, fail } from "../lib/assert.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
 import { compareBytes, noBytes } from "../lib/bytes.ts";
 import { isPause, type Pause } from "../lib/steps.ts";
-import { ChunkWriter } from "./chunk-writer.ts";
+import { FileChunkWriter } from "./chunk-writer.ts";
 import type { BucketSource, Row } from "./database-source.ts";
 import {
   bucketHeaderBytes,
@@ -96,7 +96,7 @@ function bucketHeader(rootPage: number): Uint8Array {
 
 /** Writes nodes to consecutive pages. */
 class PageWriter {
-  readonly chunks = new ChunkWriter();
+  readonly chunks = new FileChunkWriter();
   next = firstBucketPage;
 
   leaf(rows: readonly Row[], bytes: number, rowFlags: number): number {

@@ -3,11 +3,11 @@ import { describe, it } from "node:test";
 import { decode, encode } from "../codec/messages.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 import { withTokenServer } from "./testing/token-server.ts";
-import { Watcher } from "./watcher.ts";
+import { WatchMultiplexer } from "./watcher.ts";
 
 const rejected = { watch_id: -1n, created: true, canceled: true };
 
-describe("Watcher", () => {
+describe("WatchMultiplexer", () => {
   it("reauthenticates when a new watch is rejected, and resumes the existing watches", () => {
     /** The key and start revision of each watch created. */
     const created: string[] = [];
@@ -28,7 +28,7 @@ describe("Watcher", () => {
         call.write(encode("WatchResponse", { header: { revision: 5n }, watch_id, events: [{ kv }] }));
       },
       async (client, tokens) => {
-        const watcher = new Watcher(client);
+        const watcher = new WatchMultiplexer(client);
         const first = watcher.watch({ key: Buffer.from("a") });
         assert.equal((await first.next())?.events.length, 1);
         tokens.invalidate();
@@ -51,7 +51,7 @@ describe("Watcher", () => {
         call.write(encode("WatchResponse", { ...rejected, cancel_reason }));
       },
       async (client) => {
-        const watcher = new Watcher(client);
+        const watcher = new WatchMultiplexer(client);
         const event = await watcher.watch({ key: Buffer.from("a") }).next();
         assert.match(event?.error ?? "", /permission denied/);
         watcher.close();

@@ -54,7 +54,7 @@ export interface WatchRange {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface WatcherOptions {
+export interface WatchMultiplexerOptions {
   /** Whether to leave a member that has no leader, and so may not receive new events. Default: true. */
   readonly requireLeader?: boolean | undefined;
   /**
@@ -197,9 +197,9 @@ const sizeOf = (kv: Event["kv"]): number => (kv === undefined ? 0 : kv.key.lengt
 
 type Stream = MessageStream<WatchRequest, WatchResponse>;
 
-export class Watcher {
+export class WatchMultiplexer {
   readonly #client: RpcClient;
-  readonly #options: WatcherOptions;
+  readonly #options: WatchMultiplexerOptions;
   readonly #watches = new Set<Watch>();
   readonly #byId = new Map<bigint, Watch>();
   /** Watches that await their create response on this stream, in request order. */
@@ -210,7 +210,7 @@ export class Watcher {
   #resumeReading: (() => void) | undefined;
   #isProgressPending = false;
 
-  constructor(client: RpcClient, options: WatcherOptions = {}) {
+  constructor(client: RpcClient, options: WatchMultiplexerOptions = {}) {
     this.#client = client;
     this.#options = options;
   }

@@ -5,7 +5,7 @@ import { reworded } from "../client/api/keyspace.ts";
 import { ClientError } from "../client/client-error.ts";
 import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
-import { Watcher } from "../client/watcher.ts";
+import { WatchMultiplexer } from "../client/watcher.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
 import type { PlainInit } from "../codec/services.ts";
 import { hasReason } from "../errors/etcd-error.ts";
@@ -37,16 +37,20 @@ export const session = {
 export const serverUrl = (): string => new URL(".", location.href).href.slice(0, -1);
 
 let current:
-  | { readonly token: string | null; readonly client: EtcdClient; readonly watcher: Watcher }
+  | { readonly token: string | null; readonly client: EtcdClient; readonly watcher: WatchMultiplexer }
   | undefined;
 
 /** Returns the client for the current token, and a stream for watches that also work without a leader. */
-export function connection(): { readonly client: EtcdClient; readonly watcher: Watcher } {
+export function connection(): { readonly client: EtcdClient; readonly watcher: WatchMultiplexer } {
   const { token } = session;
   if (current?.token !== token) {
     const channel = current?.client.raw.channel ?? new WebChannel([serverUrl()]);
     const rpc = new RpcClient(channel, { token: token ?? undefined });
-    current = { token, client: new EtcdClient(rpc), watcher: new Watcher(rpc, { requireLeader: false }) };
+    current = {
+      token,
+      client: new EtcdClient(rpc),
+      watcher: new WatchMultiplexer(rpc, { requireLeader: false }),
+    };
   }
   return current;
 }

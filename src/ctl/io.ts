@@ -36,7 +36,7 @@ export interface InputLine {
 
 /** Returns the I/O of the current process. */
 export function processIo(): CtlIo {
-  const input = new Input();
+  const input = new InputReader();
   return {
     out: (data) => writeAll(1, data),
     err: (text) => writeAll(2, text),
@@ -89,7 +89,7 @@ function writeAll(fd: number, data: string | Uint8Array): void {
   }
 }
 
-class Input {
+class InputReader {
   #rest = Buffer.alloc(0);
   #isOver = false;
   #chunks: AsyncIterator<Buffer> | undefined;
@@ -131,7 +131,7 @@ const controlC = 3;
 const controlD = 4;
 
 /** Reads the secret from stdin when that is not a terminal. */
-async function promptFromPipe(prompt: string, input: Input): Promise<string> {
+async function promptFromPipe(prompt: string, input: InputReader): Promise<string> {
   writeAll(1, prompt);
   const line = await input.line();
   writeAll(1, "\n");

@@ -7,12 +7,12 @@
  * match.
  */
 
-class Node<V> {
+class IntervalNode<V> {
   readonly from: string;
   readonly to: string | undefined;
   value: V;
-  left: Node<V> | undefined = undefined;
-  right: Node<V> | undefined = undefined;
+  left: IntervalNode<V> | undefined = undefined;
+  right: IntervalNode<V> | undefined = undefined;
   height = 1;
   /** The maximum `to` in this subtree; undefined means unbounded. */
   maxEnd: string | undefined;
@@ -30,17 +30,17 @@ function isBefore(a: string | undefined, b: string | undefined): boolean {
 }
 
 /** Negative if the interval (from, to) sorts before the node's, 0 if they are equal. */
-function order<V>(from: string, to: string | undefined, node: Node<V>): number {
+function order<V>(from: string, to: string | undefined, node: IntervalNode<V>): number {
   if (from !== node.from) return from < node.from ? -1 : 1;
   if (to === node.to) return 0;
   return isBefore(to, node.to) ? -1 : 1;
 }
 
-function heightOf<V>(node: Node<V> | undefined): number {
+function heightOf<V>(node: IntervalNode<V> | undefined): number {
   return node === undefined ? 0 : node.height;
 }
 
-function update<V>(node: Node<V>): void {
+function update<V>(node: IntervalNode<V>): void {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
   let maxEnd = node.to;
@@ -49,7 +49,7 @@ function update<V>(node: Node<V>): void {
   node.maxEnd = maxEnd;
 }
 
-function rotateRight<V>(node: Node<V>): Node<V> {
+function rotateRight<V>(node: IntervalNode<V>): IntervalNode<V> {
   const top = node.left!;
   node.left = top.right;
   top.right = node;
@@ -58,7 +58,7 @@ function rotateRight<V>(node: Node<V>): Node<V> {
   return top;
 }
 
-function rotateLeft<V>(node: Node<V>): Node<V> {
+function rotateLeft<V>(node: IntervalNode<V>): IntervalNode<V> {
   const top = node.right!;
   node.right = top.left;
   top.left = node;
@@ -71,7 +71,7 @@ function rotateLeft<V>(node: Node<V>): Node<V> {
  * Rebalances a node whose subtrees are balanced and differ in height by at most 2. Returns the new subtree
  * root.
  */
-function balance<V>(node: Node<V>): Node<V> {
+function balance<V>(node: IntervalNode<V>): IntervalNode<V> {
   const balanceFactor = heightOf(node.left) - heightOf(node.right);
   if (balanceFactor > 1) {
     const left = node.left!;
@@ -88,7 +88,7 @@ function balance<V>(node: Node<V>): Node<V> {
 }
 
 export class IntervalTree<V> {
-  #root: Node<V> | undefined;
+  #root: IntervalNode<V> | undefined;
   #size = 0;
 
   get size(): number {
@@ -140,7 +140,7 @@ export class IntervalTree<V> {
 
   /** Iterates over the values, ordered by interval start. The tree must not be modified during iteration. */
   *values(): Generator<V, void, undefined> {
-    const stack: Node<V>[] = [];
+    const stack: IntervalNode<V>[] = [];
     let node = this.#root;
     while (node !== undefined || stack.length > 0) {
       for (; node !== undefined; node = node.left) stack.push(node);
@@ -153,8 +153,8 @@ export class IntervalTree<V> {
   /** Throws if a tree invariant is violated. For tests. */
   check(): void {
     let count = 0;
-    let before: Node<V> | undefined;
-    const walk = (node: Node<V> | undefined): void => {
+    let before: IntervalNode<V> | undefined;
+    const walk = (node: IntervalNode<V> | undefined): void => {
       if (node === undefined) return;
       walk(node.left);
       if (before !== undefined && order(before.from, before.to, node) >= 0)
@@ -172,10 +172,15 @@ export class IntervalTree<V> {
     if (count !== this.#size) throw new Error(`found ${count} intervals, expected ${this.#size}`);
   }
 
-  #insert(node: Node<V> | undefined, from: string, to: string | undefined, value: V): Node<V> {
+  #insert(
+    node: IntervalNode<V> | undefined,
+    from: string,
+    to: string | undefined,
+    value: V,
+  ): IntervalNode<V> {
     if (node === undefined) {
       this.#size++;
-      return new Node(from, to, value);
+      return new IntervalNode(from, to, value);
     }
     const side = order(from, to, node);
     if (side === 0) {
@@ -187,7 +192,11 @@ export class IntervalTree<V> {
     return balance(node);
   }
 
-  #remove(node: Node<V> | undefined, from: string, to: string | undefined): Node<V> | undefined {
+  #remove(
+    node: IntervalNode<V> | undefined,
+    from: string,
+    to: string | undefined,
+  ): IntervalNode<V> | undefined {
     if (node === undefined) return undefined;
     const side = order(from, to, node);
     if (side < 0) node.left = this.#remove(node.left, from, to);
@@ -205,14 +214,14 @@ export class IntervalTree<V> {
   }
 }
 
-function takeFirst<V>(node: Node<V>): { first: Node<V>; rest: Node<V> | undefined } {
+function takeFirst<V>(node: IntervalNode<V>): { first: IntervalNode<V>; rest: IntervalNode<V> | undefined } {
   if (node.left === undefined) return { first: node, rest: node.right };
   const { first, rest } = takeFirst(node.left);
   node.left = rest;
   return { first, rest: balance(node) };
 }
 
-function visitContaining<V>(node: Node<V>, point: string, visit: (value: V) => void): void {
+function visitContaining<V>(node: IntervalNode<V>, point: string, visit: (value: V) => void): void {
   const { left, right } = node;
   if (left !== undefined && isBefore(point, left.maxEnd)) visitContaining(left, point, visit);
   if (point < node.from) return;

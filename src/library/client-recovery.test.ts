@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type OnMessage, proxyTo, scripted } from "../client/testing/faulty-network.ts";
-import { Watcher } from "../client/watcher.ts";
+import { WatchMultiplexer } from "../client/watcher.ts";
 import { decode, encode } from "../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
@@ -172,7 +172,7 @@ describe("watches on one stream", { timeout }, () => {
       },
     });
     await using client = await connectTo(server.url);
-    const watcher = new Watcher(client.raw);
+    const watcher = new WatchMultiplexer(client.raw);
     for (const startRevision of [5n, 1n]) watcher.watch({ key: Uint8Array.of(1), startRevision });
     await waitFor("the first watch resumes", () => requests.length === 4);
     assert.deepEqual(requests, ["from 5", "from 1", "cancel 2", "from 5"]);

@@ -17,7 +17,7 @@ import type { LeaseCalls } from "../server/leases/lease-calls.ts";
 import type { MemberStatus } from "../server/members/member-status.ts";
 import type { MaintenanceTask } from "../server/peers.ts";
 
-/** The member's Raft log. Implemented by `RaftLog`. */
+/** The member's Raft log. Implemented by `RaftReplicatedLog`. */
 export interface LocalRaftLog {
   /**
    * Receives a Raft message other than MsgSnap. Messages on one connection arrive in the order they were

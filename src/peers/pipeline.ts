@@ -14,7 +14,7 @@ import type { PeerLimits } from "./limits.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { checkPostResponse, LocalRemovedError } from "./post-response.ts";
-import { SendQueue } from "./streams/send-queue.ts";
+import { PeerSendQueue } from "./streams/send-queue.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
 export const pipelinePath = "/raft";
@@ -42,16 +42,16 @@ export class Pipeline {
   readonly #stopping = new AbortController();
   readonly #queue: Message[] = [];
   /** Raft does not resend proposals, so their queue has the same limits as a stream's. */
-  readonly #proposals: SendQueue;
+  readonly #proposals: PeerSendQueue;
   /** Sent one at a time. An append that overtook another would be rejected, and both would be resent. */
-  readonly #appends: SendQueue;
+  readonly #appends: PeerSendQueue;
   #isPostingAppend = false;
   #posts = 0;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
-    this.#proposals = new SendQueue(options.limits);
-    this.#appends = new SendQueue(options.limits);
+    this.#proposals = new PeerSendQueue(options.limits);
+    this.#appends = new PeerSendQueue(options.limits);
     this.#logger = options.logger;
     this.#log("started HTTP pipelining with remote peer");
   }

@@ -2,7 +2,7 @@
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { bootstrapRaft, type RaftBootstrapOptions, type Recovery } from "../replication/raft/bootstrap.ts";
 import type { RaftSettings } from "../replication/raft/options.ts";
-import type { RaftLog } from "../replication/raft/raft-log.ts";
+import type { RaftReplicatedLog } from "../replication/raft/raft-replicated-log.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
@@ -11,7 +11,7 @@ import { EtcdServer } from "./etcd-server.ts";
 import type { Peers } from "./peers.ts";
 import type { EtcdServerOptions, EtcdServerSettings } from "./server-options.ts";
 
-export type RaftServer = EtcdServer<RaftLog>;
+export type RaftServer = EtcdServer<RaftReplicatedLog>;
 export type RaftServerSettings = EtcdServerSettings & RaftSettings;
 
 export interface RaftServerOptions

@@ -21,7 +21,7 @@ import { Http2Connection } from "./http2/connection.ts";
 import type { Http2Application, Http2Environment } from "./http2/environment.ts";
 import { type ConnectionLimits, defaultConnectionLimits } from "./http2/limits.ts";
 import { BufferPool, FlushQueue } from "./http2/output.ts";
-import { ConnectionError, defaultHeaderTableBytes, ErrorCode } from "./http2/protocol.ts";
+import { defaultHeaderTableBytes, ErrorCode, Http2ConnectionError } from "./http2/protocol.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream } from "./http2/stream.ts";
 import { parseListenUrl } from "./listen/listen-url.ts";
@@ -47,7 +47,7 @@ export interface TransportObserver {
    */
   onInternalError?(cause: unknown): void;
   /** The server closed a connection because the peer violated the protocol or a limit. */
-  onConnectionError?(cause: ConnectionError, peer: Peer): void;
+  onConnectionError?(cause: Http2ConnectionError, peer: Peer): void;
   /** A TLS handshake failed. */
   onTlsError?(cause: Error, remoteAddress: string): void;
   /** A connection was closed because it started a TLS handshake on a plaintext port. */
@@ -144,7 +144,7 @@ export class RpcServer implements AdmittingServer {
       limits: fetchLimits,
       onError: onInternalError,
       onEvicted: (reason, peer) =>
-        observer.onConnectionError?.(new ConnectionError(ErrorCode.enhanceYourCalm, reason), peer),
+        observer.onConnectionError?.(new Http2ConnectionError(ErrorCode.enhanceYourCalm, reason), peer),
       inFlight: new Set(),
     };
     this.#environment = {
@@ -157,7 +157,8 @@ export class RpcServer implements AdmittingServer {
       flushQueue: new FlushQueue(clock),
       counters: { streamsOpened: 0, streamsRefused: 0, streamsReset: 0, connectionErrors: 0 },
       onError: (cause, connection) => {
-        if (cause instanceof ConnectionError) observer.onConnectionError?.(cause, connection.peer as Peer);
+        if (cause instanceof Http2ConnectionError)
+          observer.onConnectionError?.(cause, connection.peer as Peer);
         else onInternalError(cause);
       },
       onFields: observer.onFields?.bind(observer),

@@ -5,7 +5,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { confirmRead } from "../runtime/confirm-read.ts";
-import { Replay } from "./replay.ts";
+import { WalReplay } from "./replay.ts";
 import type { SegmentName } from "./segment-name.ts";
 import {
   type ReadSegmentResult,
@@ -26,11 +26,11 @@ export interface ReadLogOptions {
   /** False when only verifying the WAL, so that memory use does not grow with its size. */
   readonly keepEntries: boolean;
   /** Called after each segment is read, and again if the read is repeated. */
-  readonly onSegment?: (start: SegmentStart, read: ReadSegmentResult, replay: Replay) => void;
+  readonly onSegment?: (start: SegmentStart, read: ReadSegmentResult, replay: WalReplay) => void;
 }
 
 export interface ReadLogResult {
-  readonly replay: Replay;
+  readonly replay: WalReplay;
   /** The latest segment. */
   readonly last: ReadSegmentResult;
   readonly lastStart: SegmentStart;
@@ -50,7 +50,7 @@ export function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
 async function readOnce(options: ReadLogOptions): Promise<ReadLogResult> {
   const { disk, dir, segments, clock, from } = options;
   let start = await readSegmentStart(disk, dir, segments[0]!);
-  const replay = new Replay((start.header.firstIndex - 1) as RaftIndex, from, options.keepEntries);
+  const replay = new WalReplay((start.header.firstIndex - 1) as RaftIndex, from, options.keepEntries);
   for (let i = 0; ; i++) {
     const following = segments[i + 1];
     const next = following === undefined ? undefined : await readSegmentStart(disk, dir, following);
@@ -73,7 +73,7 @@ async function replaySegment(
   start: SegmentStart,
   next: SegmentStart | undefined,
   clock: Clock,
-  replay: Replay,
+  replay: WalReplay,
 ): Promise<ReadSegmentResult> {
   const file = await withIoContext("open", path, disk.open(path, "read"));
   try {
@@ -102,7 +102,7 @@ function checkMetadata(path: string, before: Uint8Array | undefined, found: Uint
  * Checks that the log reaches the commit and applied indexes. A commit index is always written after the
  * entries that it covers.
  */
-function checkEnd(path: string, { end }: ReadSegmentResult, { state, base }: Replay): void {
+function checkEnd(path: string, { end }: ReadSegmentResult, { state, base }: WalReplay): void {
   const commit = state.hardState?.commit ?? 0;
   if (commit > state.lastIndex) {
     const reason = `the log ends with entry ${state.lastIndex}, but entries up to ${commit} were committed,`;

@@ -7,7 +7,7 @@ import { RecordError, type RecordSink, readRecords } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
 import { WalCorruptError } from "./wal.ts";
 
-export class Replay implements RecordSink {
+export class WalReplay implements RecordSink {
   readonly entries: Entry[] = [];
   readonly terms = new TermRuns();
   metadataFound: Uint8Array | undefined;

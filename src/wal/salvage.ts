@@ -171,7 +171,7 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
   }
 }
 
-/** Like `Replay`, but records may be missing anywhere. They may have overwritten entries that were read before them. */
+/** Like `WalReplay`, but records may be missing anywhere. They may have overwritten entries that were read before them. */
 class Salvager implements SalvageSink {
   readonly #after: LogPosition;
   readonly #entries: Entry[] = [];

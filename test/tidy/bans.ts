@@ -13,7 +13,7 @@ interface Ban {
   readonly in: "code" | "code and strings" | "text";
 }
 
-const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-log|raft-loop)\.ts$)/;
+const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-replicated-log|raft-loop)\.ts$)/;
 
 const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);
@@ -173,4 +173,18 @@ export function banViolations(sources: readonly Source[]): string[] {
 export function genericDirNames(sources: readonly Source[]): string[] {
   const bad = sources.filter((s) => /(^|\/)(utils?|helpers?|common|misc)\//.test(s.path) && inSrc(s));
   return bad.map((s) => `${s.path}: directory name does not describe its contents`);
+}
+
+/** Reports classes in product code that have the name of another one, since a stack trace or a search shows only the name. */
+export function repeatedClassNames(sources: readonly Source[]): string[] {
+  const paths = new Map<string, string>();
+  return sources.filter(product).flatMap((source) =>
+    [
+      ...codeOf(source.text, { keepStrings: false }).matchAll(/\bclass (?!extends\b|implements\b)(\w+)/g),
+    ].flatMap(({ index, 1: name = "" }) => {
+      const first = paths.get(name);
+      paths.set(name, first ?? source.path);
+      return first === undefined ? [] : [at(source, index, `${first} also has a class ${name}`)];
+    }),
+  );
 }

@@ -1,7 +1,7 @@
 /** Tests the tidy checks themselves: each runs on a small repository with one violation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { banViolations, genericDirNames } from "./bans.ts";
+import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
@@ -195,6 +195,18 @@ describe("bans", () => {
   for (const [path, text] of good) {
     it(`allow ${text} in ${path}`, () => assert.deepEqual(banViolations(repo({ [path]: text })), []));
   }
+  it("find two classes with one name, except in tests and comments", () => {
+    const files = {
+      "src/raft/a.ts": "export class Log {}",
+      "src/raft/a.test.ts": "class Log {}",
+      "src/lib/b.ts": "// class Log\nclass Logger {}",
+    };
+    assert.deepEqual(repeatedClassNames(repo(files)), []);
+    assertOneProblem(
+      repeatedClassNames(repo({ ...files, "src/server/c.ts": "\nabstract class Log<T> {}" })),
+      /c\.ts:2: src\/raft\/a\.ts also has a class Log$/,
+    );
+  });
   it("find generic directory names", () =>
     assertOneProblem(genericDirNames(repo({ "src/util/a.ts": "" })), /does not describe/));
 });

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../support/paths.ts";
 import { suites } from "../support/suites.ts";
-import { banViolations, genericDirNames } from "./bans.ts";
+import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { layers, pureDirs } from "./layers.ts";
@@ -27,6 +27,7 @@ describe("tidy", () => {
   it("keeps files short unless they state a reason", () => none(longFiles(sources)));
   it("keeps functions short", () => none(longFunctions(sources)));
   it("contains no banned constructs", () => none(banViolations(sources)));
+  it("gives every class its own name", () => none(repeatedClassNames(sources)));
   it("has no generic directory names", () => none(genericDirNames(sources)));
 
   it("mentions only existing files in documents", () => none(missingFiles(sources)));

@@ -11,7 +11,7 @@ import type { Method } from "../methods/method.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { childController, pause } from "../waiting.ts";
-import { Watcher } from "../watcher.ts";
+import { WatchMultiplexer } from "../watcher.ts";
 import { bytesOf, type Rules, rule } from "./arguments.ts";
 import { KeyValue } from "./key-value.ts";
 
@@ -56,14 +56,14 @@ export class Connection {
   readonly rpc: RpcClient;
   readonly timeoutMs: number;
   /** The stream of all watches, views, locks and elections. */
-  readonly watcher: Watcher;
+  readonly watcher: WatchMultiplexer;
   readonly #closing: AbortController;
   readonly #cleanups = new Set<Promise<unknown>>();
 
   constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs) {
     this.rpc = rpc;
     this.timeoutMs = timeoutMs;
-    this.watcher = new Watcher(rpc, { failsOver: true });
+    this.watcher = new WatchMultiplexer(rpc, { failsOver: true });
     this.#closing = childController(rpc.closed);
   }
 

@@ -11,7 +11,7 @@ import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "../rpc-client.ts";
 import { toText } from "../text.ts";
-import { Watcher, type WatchRange } from "../watcher.ts";
+import { WatchMultiplexer, type WatchRange } from "../watcher.ts";
 import type { Session } from "./session.ts";
 import { before, createdAt, keyOf, oldest, prefixOf } from "./waiter-keys.ts";
 
@@ -25,17 +25,17 @@ interface QueueOptions {
   /** Counts the keys of "a/b" as keys of "a" too, as clientv3 and etcdctl do. */
   readonly includesNested: boolean;
   /** The stream to share. By default, the queue has its own, which does not require a leader. */
-  readonly watcher?: Watcher;
+  readonly watcher?: WatchMultiplexer;
 }
 
 export class Queue {
   readonly client: RpcClient;
   readonly prefix: Uint8Array;
-  readonly watcher: Watcher;
+  readonly watcher: WatchMultiplexer;
   readonly #includesNested: boolean;
 
   constructor(client: RpcClient, name: Uint8Array, { includesNested, watcher }: QueueOptions) {
-    this.watcher = watcher ?? new Watcher(client, { requireLeader: false });
+    this.watcher = watcher ?? new WatchMultiplexer(client, { requireLeader: false });
     this.client = client;
     this.prefix = prefixOf(name);
     this.#includesNested = includesNested;
@@ -81,7 +81,7 @@ export class Queue {
  * has been compacted or rolled back, in which case the caller must read the current state.
  */
 export async function nextEvent(
-  watcher: Watcher,
+  watcher: WatchMultiplexer,
   keys: Pick<WatchRange, "key" | "rangeEnd">,
   revision: bigint,
   { signal }: RequestOptions,

@@ -6,7 +6,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
-import { Watcher } from "../../client/watcher.ts";
+import { WatchMultiplexer } from "../../client/watcher.ts";
 import type { Event, RevisionTime } from "../../gen/plain.ts";
 import { changesOf, type KeyChange, queryChanges } from "../audit-files.ts";
 import type { CtlCall } from "../call.ts";
@@ -170,7 +170,7 @@ async function readFrom(
   startRevision: bigint,
   latest: bigint,
 ): Promise<Event[] | bigint> {
-  const watcher = new Watcher(client);
+  const watcher = new WatchMultiplexer(client);
   const over = new AbortController();
   void (async () => {
     while (!over.signal.aborted) {

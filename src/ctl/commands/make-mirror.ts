@@ -2,7 +2,7 @@
 import { setInterval as every } from "node:timers";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import { put, range, txn } from "../../client/methods/kv.ts";
-import { type WatchEvent, Watcher } from "../../client/watcher.ts";
+import { type WatchEvent, WatchMultiplexer } from "../../client/watcher.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { errors } from "../../errors/table.ts";
 import type { RequestOp } from "../../gen/plain.ts";
@@ -77,7 +77,7 @@ class Mirror {
 
   async run(): Promise<void> {
     if (this.#revision === 0n) await this.#copyAll();
-    const watcher = new Watcher(this.#from, { requireLeader: false });
+    const watcher = new WatchMultiplexer(this.#from, { requireLeader: false });
     const watch = watcher.watch({ ...this.#range(), startRevision: this.#revision + 1n });
     for await (const event of watch) {
       if (event.compactRevision !== 0n) throw new Error(errors.compacted.text);

@@ -1,5 +1,5 @@
 /** `watch`: prints events or passes them to a command. With -i, reads watch requests from stdin. */
-import { isProgress, type Watch, type WatchEvent, Watcher } from "../../client/watcher.ts";
+import { isProgress, type Watch, type WatchEvent, WatchMultiplexer } from "../../client/watcher.ts";
 import { FlagError, type FlagValues, parseArgv } from "../../lib/command-line/flags.ts";
 import { goQuote, goQuoteList } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";
@@ -19,7 +19,7 @@ export async function watch(call: CtlCall): Promise<undefined> {
   if (flags.bool("interactive")) return interactive(call, fixed);
   const rest = words.slice(words.indexOf("watch") + 1);
   const request = requestFrom(rest, call.args, fixed);
-  const watcher = new Watcher(await call.client());
+  const watcher = new WatchMultiplexer(await call.client());
   await follow(call, startWatch(watcher, flags, request.keys), request.command);
   throw new Exit(ExitCode.interrupted, "watch is canceled by the server");
 }
@@ -53,7 +53,7 @@ function requestFrom(words: readonly string[], args: readonly string[], fixed: r
   return { keys: fixed.length > 0 ? fixed : keys, command };
 }
 
-function startWatch(watcher: Watcher, flags: FlagValues, keys: readonly string[]): Watch {
+function startWatch(watcher: WatchMultiplexer, flags: FlagValues, keys: readonly string[]): Watch {
   const isPrefix = flags.bool("prefix");
   if (keys.length === 2 && isPrefix) badArguments("`range_end` and `--prefix` are mutually exclusive");
   const args = keys.length === 2 ? keys : keys.slice(0, 1);
@@ -106,7 +106,7 @@ async function runFor(
 async function interactive(call: CtlCall, fixed: readonly string[]): Promise<undefined> {
   const { io } = call;
   const client = await call.client();
-  const watcher = new Watcher(client);
+  const watcher = new WatchMultiplexer(client);
   const failed = Promise.withResolvers<never>();
   failed.promise.catch(() => {});
   for (;;) {

@@ -16,7 +16,7 @@ const queuedBytesMax = 4 * 1024 * 1024;
 
 export class Relay {
   readonly #conditions: () => Conditions;
-  readonly #connections = new Set<Connection>();
+  readonly #connections = new Set<RelayedConnection>();
   #server: Server | undefined;
 
   /** Call `update` whenever the result of `conditions` changes. */
@@ -27,7 +27,9 @@ export class Relay {
   /** Starts listening, also after `close`, and resolves to the port. Rejects with the system error. */
   listen(port: number): Promise<number> {
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      const connection = new Connection(socket, this.#conditions, () => this.#connections.delete(connection));
+      const connection = new RelayedConnection(socket, this.#conditions, () =>
+        this.#connections.delete(connection),
+      );
       this.#connections.add(connection);
       connection.update();
     });
@@ -57,7 +59,7 @@ export class Relay {
   }
 }
 
-class Connection {
+class RelayedConnection {
   readonly #conditions: () => Conditions;
   readonly #onClosed: () => void;
   readonly #client: Socket;

@@ -55,7 +55,7 @@ export function createGateway(options: GatewayOptions): FetchHandler {
       return errorResponse(new EtcdError(GrpcCode.unimplemented, "Method Not Allowed"));
     }
     try {
-      return new Exchange(request, peer, method, options).respond();
+      return new GatewayExchange(request, peer, method, options).respond();
     } catch (error) {
       return errorResponse(error);
     }
@@ -66,7 +66,7 @@ export function createGateway(options: GatewayOptions): FetchHandler {
  * One HTTP request and its response. An error thrown before the response has started becomes an error
  * response.
  */
-class Exchange {
+class GatewayExchange {
   readonly #method: ServiceMethod;
   readonly #options: GatewayOptions;
   readonly #request: HttpRequest;

@@ -26,22 +26,22 @@ const insertsPerStep = 1024;
 /** A cursor fetches this many keys first, and four times as many with each later search. */
 const [batchMin, batchMax] = [8, 256];
 
-class Node<T extends IndexEntry> {
+class IndexNode<T extends IndexEntry> {
   liveUntil = stillLive;
   /** The lowest key of each child. */
   readonly keys: BinaryKey[];
   /** Entries at height 0, otherwise nodes. */
-  readonly children: (Node<T> | T)[];
+  readonly children: (IndexNode<T> | T)[];
   readonly height: number;
 
-  constructor(height: number, keys: BinaryKey[], children: (Node<T> | T)[]) {
+  constructor(height: number, keys: BinaryKey[], children: (IndexNode<T> | T)[]) {
     this.height = height;
     this.keys = keys;
     this.children = children;
   }
 
   /** Returns the new right sibling if the node was split. */
-  insert(entry: T): Node<T> | undefined {
+  insert(entry: T): IndexNode<T> | undefined {
     const { keys, children, height } = this;
     this.liveUntil = stillLive;
     let at = upperBound(keys, entry.key);
@@ -50,13 +50,13 @@ class Node<T extends IndexEntry> {
       children.splice(at, 0, entry);
     } else {
       if (at === 0) keys[at++] = entry.key;
-      const right = (children[at - 1] as Node<T>).insert(entry);
+      const right = (children[at - 1] as IndexNode<T>).insert(entry);
       if (right === undefined) return undefined;
       keys.splice(at, 0, right.keys[0]!);
       children.splice(at, 0, right);
     }
     if (keys.length <= widthMax) return undefined;
-    return new Node(height, keys.splice(widthMax / 2), children.splice(widthMax / 2));
+    return new IndexNode(height, keys.splice(widthMax / 2), children.splice(widthMax / 2));
   }
 
   /** Adds the entries of [from, to) to `search.found`. An undefined bound does not restrict this node. */
@@ -73,7 +73,12 @@ class Node<T extends IndexEntry> {
       const child = children[at]!;
       if (child.liveUntil <= revision) continue;
       if (height === 0) found.push(child as T);
-      else (child as Node<T>).collect(at === first ? from : undefined, at === last ? to : undefined, search);
+      else
+        (child as IndexNode<T>).collect(
+          at === first ? from : undefined,
+          at === last ? to : undefined,
+          search,
+        );
     }
     if (found.length > foundBefore) return;
     let liveUntil = 0;
@@ -90,7 +95,7 @@ interface Search<T> {
 }
 
 export class ChainIndex<T extends IndexEntry> {
-  #root = new Node<T>(0, [], []);
+  #root = new IndexNode<T>(0, [], []);
   readonly #queued: T[] = [];
   #isInUse = false;
 
@@ -106,7 +111,7 @@ export class ChainIndex<T extends IndexEntry> {
     for (
       let node = this.#root;
       ;
-      node = node.children[Math.max(upperBound(node.keys, key) - 1, 0)] as Node<T>
+      node = node.children[Math.max(upperBound(node.keys, key) - 1, 0)] as IndexNode<T>
     ) {
       node.liveUntil = stillLive;
       if (node.height === 0) return;
@@ -135,7 +140,7 @@ export class ChainIndex<T extends IndexEntry> {
     const left = this.#root;
     const right = left.insert(entry);
     if (right !== undefined)
-      this.#root = new Node(left.height + 1, [left.keys[0]!, right.keys[0]!], [left, right]);
+      this.#root = new IndexNode(left.height + 1, [left.keys[0]!, right.keys[0]!], [left, right]);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Revision } from "../../lib/ids.ts";
 import { Cursor } from "./cursor.ts";
-import type { Watcher } from "./watcher.ts";
+import type { StoreWatcher } from "./watcher.ts";
 
 /**
  * Maximum number of cursors. More would read the same history more often; fewer would make a watcher that is
@@ -20,7 +20,7 @@ const joinDistance = 1024;
 export class CatchUps {
   #cursors: Cursor[] = [];
   /** Watchers that need revisions before the position of every cursor. */
-  #waiting = new Set<Watcher>();
+  #waiting = new Set<StoreWatcher>();
   #nextIndex = 0;
 
   get isEmpty(): boolean {
@@ -48,12 +48,12 @@ export class CatchUps {
   }
 
   /** Adds the earliest watcher first, so that later ones can share its cursor. */
-  addAll(watchers: Iterable<Watcher>): void {
+  addAll(watchers: Iterable<StoreWatcher>): void {
     const sorted = [...watchers].sort((a, b) => a.minRevision - b.minRevision);
     for (const watcher of sorted) this.add(watcher);
   }
 
-  add(watcher: Watcher): void {
+  add(watcher: StoreWatcher): void {
     const wanted = watcher.minRevision - 1;
     let best: Cursor | undefined;
     for (const cursor of this.#cursors) {
@@ -80,7 +80,7 @@ export class CatchUps {
     watcher.cursor = best;
   }
 
-  remove(watcher: Watcher): void {
+  remove(watcher: StoreWatcher): void {
     const cursor = this.#cursors.find((one) => one === watcher.cursor);
     if (cursor === undefined) {
       this.#waiting.delete(watcher);

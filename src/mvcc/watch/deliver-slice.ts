@@ -11,7 +11,7 @@ import type { Cursor } from "./cursor.ts";
 import { EventBatch } from "./event-batch.ts";
 import type { WatchSource } from "./types.ts";
 import { VersionEvent } from "./version-event.ts";
-import type { Watcher, WatcherGroup, WatcherStream } from "./watcher.ts";
+import type { StoreWatcher, WatcherGroup, WatcherStream } from "./watcher.ts";
 
 /** A slice ends at the first revision boundary after this many changes or bytes, previous values included. */
 const sliceRows = 512;
@@ -31,16 +31,16 @@ export interface SliceDelivery {
   readonly cursor: Cursor;
   readonly isSynced: boolean;
   /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
-  readonly fallBehind: (watcher: Watcher) => void;
+  readonly fallBehind: (watcher: StoreWatcher) => void;
   /**
    * Moves a watcher whose previous values were not read to a catch-up cursor. Its `minRevision` is the first
    * revision that it missed.
    */
-  readonly defer: (watcher: Watcher) => void;
+  readonly defer: (watcher: StoreWatcher) => void;
   /** Cancels a watcher that needs a corrupt row. */
-  readonly cancel: (watcher: Watcher, error: BackendCorruptError) => void;
+  readonly cancel: (watcher: StoreWatcher, error: BackendCorruptError) => void;
   /** Cancels a watcher as if the history before `revision` were compacted. */
-  readonly compacted: (watcher: Watcher, revision: Revision) => void;
+  readonly compacted: (watcher: StoreWatcher, revision: Revision) => void;
   /** Receives the number of events that a watcher was sent. */
   readonly sent: (events: number) => void;
 }
@@ -151,7 +151,7 @@ function bytesWithPrevKv({ kv, prevKv }: StoreEvent): number {
  * Encodes the batch for the watcher. Cancels the watcher if a value or a previous value that it needs is
  * corrupt.
  */
-function* encodeFor(delivery: SliceDelivery, watcher: Watcher, batch: EventBatch): Steps<void> {
+function* encodeFor(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch): Steps<void> {
   try {
     yield* batch.encode(watcher.prevKv);
   } catch (error) {
@@ -165,7 +165,7 @@ function isFull(stream: WatcherStream): boolean {
   return stream.full;
 }
 
-function send({ cursor, sent }: SliceDelivery, watcher: Watcher, batch: EventBatch): void {
+function send({ cursor, sent }: SliceDelivery, watcher: StoreWatcher, batch: EventBatch): void {
   const { stream } = watcher;
   watcher.minRevision = (cursor.position + 1) as Revision;
   watcher.sentSinceTick = true;
@@ -208,13 +208,13 @@ class GroupMatch {
    * Whether the previous values of all events for the watcher were read, and therefore counted toward the
    * slice's size limit.
    */
-  hasPrevKvsOf({ noPut, noDelete, minRevision }: Watcher): boolean {
+  hasPrevKvsOf({ noPut, noDelete, minRevision }: StoreWatcher): boolean {
     const from = this.#prevKvsFrom;
     return (noPut || from.put <= minRevision) && (noDelete || from.delete <= minRevision);
   }
 
   /** Returns the events that the watcher needs, or undefined if there are none. */
-  batchFor(watcher: Watcher): EventBatch | undefined {
+  batchFor(watcher: StoreWatcher): EventBatch | undefined {
     if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
     if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));
     if (watcher.unfiltered) return this.#unfiltered();

@@ -13,7 +13,7 @@ import { deliverSlice } from "./deliver-slice.ts";
 import type { WatchSink, WatchSource } from "./types.ts";
 import type { StreamOwner } from "./watch-stream.ts";
 import { WatchStream } from "./watch-stream.ts";
-import type { Watcher, WatcherStream } from "./watcher.ts";
+import type { StoreWatcher, WatcherStream } from "./watcher.ts";
 
 /** Maximum number of responses without events that are sent in one step. */
 const responsesPerStep = 128;
@@ -62,7 +62,7 @@ export class WatchHub implements StreamOwner {
     this.#source.pins.release(this.#pin);
     this.#source = source;
     this.#pin = source.pins.hold(source.revision);
-    const moved: Watcher[] = [];
+    const moved: StoreWatcher[] = [];
     for (const watcher of synced.index.all()) {
       watcher.advanceTo(synced.position);
       if (watcher.minRevision > source.revision) continue;
@@ -237,7 +237,7 @@ export class WatchHub implements StreamOwner {
 
   // `StreamOwner` methods, called by streams.
 
-  start(watcher: Watcher): void {
+  start(watcher: StoreWatcher): void {
     const { revision, compactRevision } = this.#source;
     if (watcher.startRevision === 0) watcher.minRevision = (revision + 1) as Revision;
     if (this.#synced.index.size === 0) this.#skipAhead();
@@ -252,7 +252,7 @@ export class WatchHub implements StreamOwner {
     this.onWork();
   }
 
-  end(watcher: Watcher): void {
+  end(watcher: StoreWatcher): void {
     if (watcher.state === "ended") return;
     if (watcher.state === "synced") {
       this.#synced.index.remove(watcher);
@@ -294,14 +294,14 @@ export class WatchHub implements StreamOwner {
 
   // State transitions of a watcher.
 
-  #enterSynced(watcher: Watcher): void {
+  #enterSynced(watcher: StoreWatcher): void {
     watcher.state = "synced";
     watcher.laggedMs = 0;
     this.#synced.index.add(watcher);
   }
 
   /** Removes the watcher from its cursor; it then counts as unsynced. */
-  #detach(watcher: Watcher): void {
+  #detach(watcher: StoreWatcher): void {
     if (watcher.state === "synced") {
       this.#synced.index.remove(watcher);
       watcher.stream.notSynced++;
@@ -311,13 +311,13 @@ export class WatchHub implements StreamOwner {
     watcher.state = "waiting";
   }
 
-  #endUnsynced(watcher: Watcher): void {
+  #endUnsynced(watcher: StoreWatcher): void {
     watcher.state = "ended";
     watcher.stream.notSynced--;
     this.#requeueProgress(watcher.stream);
   }
 
-  #fallBehind(watcher: Watcher): void {
+  #fallBehind(watcher: StoreWatcher): void {
     this.#detach(watcher);
     watcher.state = "lagging";
     watcher.laggingSinceMs = this.#nowMs();

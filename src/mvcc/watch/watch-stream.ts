@@ -7,7 +7,7 @@ import { spanOf } from "../read/read-view.ts";
 import type { WatchCreated, WatchOptions, WatchSink } from "./types.ts";
 import { noWatchId } from "./types.ts";
 import type { WatcherStream } from "./watcher.ts";
-import { Watcher } from "./watcher.ts";
+import { StoreWatcher } from "./watcher.ts";
 
 /** The smallest key. A watch on the empty key uses it instead. */
 const firstKey = "\0";
@@ -20,8 +20,8 @@ export const watcherBytes = (from: ArrayLike<unknown>, to: ArrayLike<unknown> | 
 export interface StreamOwner {
   /** The store's revision. */
   readonly revision: Revision;
-  start(watcher: Watcher): void;
-  end(watcher: Watcher): void;
+  start(watcher: StoreWatcher): void;
+  end(watcher: StoreWatcher): void;
   /** Called when the stream is no longer full. */
   resume(stream: WatchStream): void;
   /** Calls the stream's `sendProgress` as soon as that is safe, synchronously if it is safe now. */
@@ -32,13 +32,13 @@ export interface StreamOwner {
 export class WatchStream implements WatcherStream {
   readonly sink: WatchSink;
   readonly #hub: StreamOwner;
-  readonly #watchers = new Map<bigint, Watcher>();
+  readonly #watchers = new Map<bigint, StoreWatcher>();
   #nextId = 0n;
   #closed = false;
   /** The approximate memory of the watchers. */
   heldBytes = 0;
   full = false;
-  readonly lagging = new Set<Watcher>();
+  readonly lagging = new Set<StoreWatcher>();
   notSynced = 0;
   progressWanted = false;
   tickWanted = false;
@@ -78,7 +78,7 @@ export class WatchStream implements WatcherStream {
     if (requestedId !== 0n && this.#watchers.has(requestedId))
       return { cancelReason: errors.watcherDuplicateId.text };
     const id = requestedId === 0n ? this.#chooseId() : requestedId;
-    const watcher = new Watcher(this, id, span, options);
+    const watcher = new StoreWatcher(this, id, span, options);
     this.#watchers.set(id, watcher);
     this.heldBytes += watcherBytes(watcher.from, watcher.to);
     this.#hub.start(watcher);
@@ -150,7 +150,7 @@ export class WatchStream implements WatcherStream {
     if (live > 0 && !this.sink.progress(noWatchId, revision)) this.full = true;
   }
 
-  #notifyIfIdle(watcher: Watcher): void {
+  #notifyIfIdle(watcher: StoreWatcher): void {
     if (!watcher.progressNotify) return;
     const due = !watcher.sentSinceTick;
     watcher.sentSinceTick = false;

@@ -1,7 +1,7 @@
 /** Indexes watchers by key: single keys in a Map, ranges in an interval tree. */
 import type { BinaryKey } from "../../backend/backend.ts";
 import { IntervalTree } from "../../lib/interval-tree.ts";
-import type { Watcher } from "./watcher.ts";
+import type { StoreWatcher } from "./watcher.ts";
 import { WatcherGroup } from "./watcher.ts";
 
 export class WatcherIndex {
@@ -13,7 +13,7 @@ export class WatcherIndex {
     return this.#size;
   }
 
-  add(watcher: Watcher): void {
+  add(watcher: StoreWatcher): void {
     const { from, to } = watcher;
     let group = watcher.single ? this.#keys.get(from) : this.#ranges.get(from, to);
     if (group === undefined) {
@@ -25,7 +25,7 @@ export class WatcherIndex {
     this.#size++;
   }
 
-  remove(watcher: Watcher): void {
+  remove(watcher: StoreWatcher): void {
     const { from, to } = watcher;
     const group = watcher.single ? this.#keys.get(from) : this.#ranges.get(from, to);
     if (group === undefined || !group.delete(watcher)) {
@@ -46,8 +46,8 @@ export class WatcherIndex {
   }
 
   /** Returns a snapshot of all watchers. */
-  all(): Watcher[] {
-    const watchers: Watcher[] = [];
+  all(): StoreWatcher[] {
+    const watchers: StoreWatcher[] = [];
     for (const group of this.#keys.values()) for (const watcher of group.watchers) watchers.push(watcher);
     for (const group of this.#ranges.values()) for (const watcher of group.watchers) watchers.push(watcher);
     return watchers;

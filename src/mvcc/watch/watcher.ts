@@ -21,7 +21,7 @@ export interface WatcherStream {
   /** The sink has signaled backpressure. Set by the sender. */
   full: boolean;
   /** Watchers with events that were not sent because the sink was full. */
-  readonly lagging: Set<Watcher>;
+  readonly lagging: Set<StoreWatcher>;
   /** The number of unsynced watchers, excluding ended ones. */
   notSynced: number;
   /** The client's progress request is still pending. */
@@ -32,7 +32,7 @@ export interface WatcherStream {
   sendProgress(): void;
 }
 
-export class Watcher implements WatcherInfo {
+export class StoreWatcher implements WatcherInfo {
   readonly id: bigint;
   readonly stream: WatcherStream;
   /** The key, or the first key of the range. */
@@ -93,13 +93,13 @@ export class Watcher implements WatcherInfo {
 /** Watchers of the same key or range. Each event is matched once for the entire group. */
 export class WatcherGroup {
   /** Most groups have a single watcher. A Set for each would double the memory used by watchers. */
-  #watchers: Watcher | Set<Watcher> | undefined = undefined;
+  #watchers: StoreWatcher | Set<StoreWatcher> | undefined = undefined;
 
   get isEmpty(): boolean {
     return this.#watchers === undefined;
   }
 
-  add(watcher: Watcher): void {
+  add(watcher: StoreWatcher): void {
     const before = this.#watchers;
     if (before === undefined) this.#watchers = watcher;
     else if (before instanceof Set) before.add(watcher);
@@ -107,7 +107,7 @@ export class WatcherGroup {
   }
 
   /** Returns false if the watcher was not in the group. */
-  delete(watcher: Watcher): boolean {
+  delete(watcher: StoreWatcher): boolean {
     const before = this.#watchers;
     if (before instanceof Set) {
       const wasMember = before.delete(watcher);
@@ -120,7 +120,7 @@ export class WatcherGroup {
   }
 
   /** Watchers that are added or removed during iteration may or may not be visited. */
-  get watchers(): Iterable<Watcher> {
+  get watchers(): Iterable<StoreWatcher> {
     const watchers = this.#watchers;
     if (watchers === undefined) return [];
     return watchers instanceof Set ? watchers : [watchers];

@@ -20,9 +20,9 @@ import {
   checkMessage,
   type FrameDecoder,
   type FrameEncoder,
-  FrameError,
   type FrameLimits,
   isLinkHeartbeat,
+  PeerFrameError,
 } from "./frame.ts";
 import { readMessage } from "./message-frames.ts";
 
@@ -116,12 +116,14 @@ export class AppendDecoder implements FrameDecoder {
         return undefined;
       case "count":
         this.#count = queue.takeUint64();
-        if (this.#count > this.#limits.messageEntries) throw new FrameError("too many entries in a message");
+        if (this.#count > this.#limits.messageEntries)
+          throw new PeerFrameError("too many entries in a message");
         this.#nextEntry();
         return undefined;
       case "entrySize":
         this.#bytes += queue.takeUint64();
-        if (this.#bytes > this.#limits.messageBytes) throw new FrameError("rafthttp: error limit exceeded");
+        if (this.#bytes > this.#limits.messageBytes)
+          throw new PeerFrameError("rafthttp: error limit exceeded");
         this.#await("entry", this.#bytes - this.#entryBytes);
         return undefined;
       case "entry":
@@ -133,7 +135,7 @@ export class AppendDecoder implements FrameDecoder {
         return this.#finishEntries(queue.takeUint64());
       case "messageSize": {
         const size = queue.takeUint64();
-        if (size > this.#limits.messageBytes) throw new FrameError("rafthttp: error limit exceeded");
+        if (size > this.#limits.messageBytes) throw new PeerFrameError("rafthttp: error limit exceeded");
         this.#await("message", size);
         return undefined;
       }
@@ -153,10 +155,10 @@ export class AppendDecoder implements FrameDecoder {
   #begin(byte: number): void {
     if (byte === kind.linkHeartbeat) return;
     if (byte === kind.entries) {
-      if (this.#term === 0) throw new FrameError("entries before any message in msgappv2 stream");
+      if (this.#term === 0) throw new PeerFrameError("entries before any message in msgappv2 stream");
       this.#await("count", 8);
     } else if (byte === kind.message) this.#await("messageSize", 8);
-    else throw new FrameError(`failed to parse type ${byte} in msgappv2 stream`);
+    else throw new PeerFrameError(`failed to parse type ${byte} in msgappv2 stream`);
   }
 
   #nextEntry(): void {
@@ -165,7 +167,7 @@ export class AppendDecoder implements FrameDecoder {
   }
 
   #finishEntries(commit: number): Message {
-    if (commit === Number.POSITIVE_INFINITY) throw new FrameError("commit index above 2^53 - 1");
+    if (commit === Number.POSITIVE_INFINITY) throw new PeerFrameError("commit index above 2^53 - 1");
     const message = createMessage({
       type: MessageType.app,
       from: this.#remote,
@@ -187,9 +189,9 @@ export class AppendDecoder implements FrameDecoder {
 
   #finishMessage(message: Message): Message {
     if (message.type !== MessageType.app)
-      throw new FrameError("unexpected message type in msgappv2 stream; expected MsgApp");
+      throw new PeerFrameError("unexpected message type in msgappv2 stream; expected MsgApp");
     // Every leader has a nonzero term, and the decoder uses term 0 to mean "no message yet".
-    if (message.term === 0) throw new FrameError("a MsgApp without a term in msgappv2 stream");
+    if (message.term === 0) throw new PeerFrameError("a MsgApp without a term in msgappv2 stream");
     this.#term = message.term;
     this.#index = message.index + message.entries.length;
     this.#await("kind", 1);
@@ -201,7 +203,7 @@ function readEntry(bytes: Uint8Array): Entry {
   try {
     return decodeEntry(bytes);
   } catch (error) {
-    if (error instanceof DecodeError) throw new FrameError(error.message);
+    if (error instanceof DecodeError) throw new PeerFrameError(error.message);
     throw error;
   }
 }

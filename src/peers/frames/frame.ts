@@ -9,10 +9,10 @@ import { ConfChangeError, checkConfig } from "../../raft/confchange/changer.ts";
  * A peer sent a malformed or oversized frame. The connection must be closed, because nothing after it can be
  * decoded.
  */
-export class FrameError extends Error {
+export class PeerFrameError extends Error {
   constructor(message: string) {
     super(message);
-    this.name = "FrameError";
+    this.name = "PeerFrameError";
   }
 }
 
@@ -27,7 +27,7 @@ export interface FrameLimits {
 export interface FrameDecoder {
   /**
    * Appends the messages that `bytes` completes to `into`. May retain views into `bytes`.
-   * @throws FrameError if the stream is malformed or exceeds a limit.
+   * @throws PeerFrameError if the stream is malformed or exceeds a limit.
    */
   push(bytes: Uint8Array, into: Message[]): void;
 }
@@ -51,13 +51,13 @@ export function isLinkHeartbeat(message: Message): boolean {
 /**
  * Rejects messages that no correct member sends and that the Raft core would treat as a violated invariant:
  * non-consecutive entries, an empty snapshot, or a snapshot with an invalid configuration.
- * @throws FrameError
+ * @throws PeerFrameError
  */
 export function checkMessage(message: Message): void {
   const { entries, snapshot } = message;
   if (message.type === MessageType.snap) {
     if (snapshot === undefined || snapshot.metadata.index === 0 || snapshot.metadata.term === 0) {
-      throw new FrameError("MsgSnap without a snapshot");
+      throw new PeerFrameError("MsgSnap without a snapshot");
     }
     checkConfState(snapshot.metadata.confState);
   } else if (message.type === MessageType.app) {
@@ -65,9 +65,9 @@ export function checkMessage(message: Message): void {
     let index = message.index;
     for (const entry of entries) {
       index = (index + 1) as RaftIndex;
-      if (entry.index !== index) throw new FrameError(`got entry ${entry.index}, expected ${index}`);
+      if (entry.index !== index) throw new PeerFrameError(`got entry ${entry.index}, expected ${index}`);
       if (entry.term < term || entry.term > message.term)
-        throw new FrameError(`entry ${index} has an invalid term`);
+        throw new PeerFrameError(`entry ${index} has an invalid term`);
       term = entry.term;
     }
   }
@@ -78,6 +78,6 @@ function checkConfState(confState: ConfState): void {
     checkConfig(confState);
   } catch (error) {
     if (!(error instanceof ConfChangeError)) throw error;
-    throw new FrameError(`MsgSnap with an impossible configuration: ${error.message}`);
+    throw new PeerFrameError(`MsgSnap with an impossible configuration: ${error.message}`);
   }
 }

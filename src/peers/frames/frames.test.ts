@@ -11,7 +11,7 @@ import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { AppendDecoder, AppendEncoder } from "./append-frames.ts";
 import { ByteQueue } from "./byte-queue.ts";
-import { type FrameDecoder, type FrameEncoder, FrameError, linkHeartbeat } from "./frame.ts";
+import { type FrameDecoder, type FrameEncoder, linkHeartbeat, PeerFrameError } from "./frame.ts";
 import { MessageDecoder, MessageEncoder } from "./message-frames.ts";
 
 const one = 1n as MemberId;
@@ -201,7 +201,7 @@ describe("msgappv2 frames", () => {
       assert.throws(
         () => decode(decoderOf(), make()),
         (error: Error) => {
-          assert.ok(error instanceof FrameError, error.stack);
+          assert.ok(error instanceof PeerFrameError, error.stack);
           assert.match(error.message, reason);
           return true;
         },
@@ -215,7 +215,7 @@ describe("msgappv2 frames", () => {
     assert.throws(() => decode(decoderOf(), joined(...parts)), /limit exceeded/);
   });
 
-  it("throw only FrameError on random corruption", () => {
+  it("throw only PeerFrameError on random corruption", () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = new Prng(seed);
       const bytes = encode(new AppendEncoder(), randomAppends(random, 5));
@@ -223,7 +223,7 @@ describe("msgappv2 frames", () => {
       try {
         decode(decoderOf(), bytes);
       } catch (error) {
-        assert.ok(error instanceof FrameError, `seed ${seed}: ${error}`);
+        assert.ok(error instanceof PeerFrameError, `seed ${seed}: ${error}`);
       }
     }
   });
@@ -260,7 +260,7 @@ describe("message frames", () => {
     const empty = { ...none, snapshot: { metadata, data: new Uint8Array(0) } };
     for (const message of [none, empty]) {
       const bytes = encode(new MessageEncoder(), [message]);
-      assert.throws(() => decode(new MessageDecoder(limits), bytes), FrameError);
+      assert.throws(() => decode(new MessageDecoder(limits), bytes), PeerFrameError);
     }
   });
 
@@ -282,7 +282,7 @@ describe("message frames", () => {
     ]) {
       assert.throws(
         () => decode(new MessageDecoder(limits), bytesOf(impossible)),
-        /^FrameError: MsgSnap with an impossible configuration: /,
+        /^PeerFrameError: MsgSnap with an impossible configuration: /,
       );
     }
   });

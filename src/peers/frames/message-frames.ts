@@ -11,9 +11,9 @@ import {
   checkMessage,
   type FrameDecoder,
   type FrameEncoder,
-  FrameError,
   type FrameLimits,
   isLinkHeartbeat,
+  PeerFrameError,
 } from "./frame.ts";
 
 const lengthBytes = 8;
@@ -64,7 +64,7 @@ export class MessageDecoder implements FrameDecoder {
     if (this.#size < 0) {
       if (queue.length < lengthBytes) return undefined;
       this.#size = queue.takeUint64();
-      if (this.#size > this.#limits.messageBytes) throw new FrameError("rafthttp: error limit exceeded");
+      if (this.#size > this.#limits.messageBytes) throw new PeerFrameError("rafthttp: error limit exceeded");
     }
     if (queue.length < this.#size) return undefined;
     const bytes = queue.take(this.#size);
@@ -80,7 +80,7 @@ export class MessageDecoder implements FrameDecoder {
 
 /**
  * Decodes and validates a message.
- * @throws FrameError if it is malformed, has too many entries or fails `checkMessage`.
+ * @throws PeerFrameError if it is malformed, has too many entries or fails `checkMessage`.
  */
 export function readMessage(bytes: Uint8Array, limits: FrameLimits): Message {
   try {
@@ -88,7 +88,7 @@ export function readMessage(bytes: Uint8Array, limits: FrameLimits): Message {
     checkMessage(message);
     return message;
   } catch (error) {
-    if (error instanceof DecodeError) throw new FrameError(error.message);
+    if (error instanceof DecodeError) throw new PeerFrameError(error.message);
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible } from "../cluster-headers.ts";
 import type { Exchange } from "../exchange.ts";
-import { FrameError } from "../frames/frame.ts";
+import { PeerFrameError } from "../frames/frame.ts";
 import { readMessage } from "../frames/message-frames.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
@@ -36,11 +36,11 @@ export async function handlePipeline(
   series.receivedBytes.inc(body.length);
   try {
     const message = readMessage(body, limits);
-    if (message.type === MessageType.snap) throw new FrameError("a MsgSnap without its database");
+    if (message.type === MessageType.snap) throw new PeerFrameError("a MsgSnap without its database");
     if (!checkParties(transport, exchange, message, logger)) return;
     transport.deliver(message);
   } catch (error) {
-    if (!(error instanceof FrameError)) throw error;
+    if (!(error instanceof PeerFrameError)) throw error;
     fail("failed to unmarshal Raft message", "error unmarshalling raft message", error);
     return;
   }

@@ -8,13 +8,13 @@ import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible } from "../cluster-headers.ts";
 import type { Exchange } from "../exchange.ts";
-import { FrameError } from "../frames/frame.ts";
+import { PeerFrameError } from "../frames/frame.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { SnapshotBody } from "../snapshot/snapshot-body.ts";
 import { storeBytesHeader } from "../snapshot/snapshot-uploader.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 
-class MessageTypeError extends FrameError {}
+class MessageTypeError extends PeerFrameError {}
 
 /** etcd sends the next snapshot as soon as one is rejected, so its rejection is delayed. */
 const etcdBackoffMs = 5_000;

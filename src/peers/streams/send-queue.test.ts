@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { SendQueue } from "./send-queue.ts";
+import { PeerSendQueue } from "./send-queue.ts";
 
 const app = (index: number, bytes: number): Message =>
   createMessage({
@@ -12,9 +12,9 @@ const app = (index: number, bytes: number): Message =>
   });
 const heartbeat = createMessage({ type: MessageType.heartbeat });
 
-describe("SendQueue", () => {
+describe("PeerSendQueue", () => {
   it("puts heartbeats ahead of appends, keeping the order within each class", () => {
-    const queue = new SendQueue({ streamMessages: 10, streamBytes: 10_000 });
+    const queue = new PeerSendQueue({ streamMessages: 10, streamBytes: 10_000 });
     const vote = createMessage({ type: MessageType.vote });
     for (const message of [app(1, 10), app(2, 10), heartbeat, app(3, 10), vote])
       assert.ok(queue.push(message));
@@ -24,7 +24,7 @@ describe("SendQueue", () => {
   });
 
   it("keeps only the last of consecutive empty appends", () => {
-    const queue = new SendQueue({ streamMessages: 3, streamBytes: 10_000 });
+    const queue = new PeerSendQueue({ streamMessages: 3, streamBytes: 10_000 });
     const empty = (commit: number) => ({ ...app(2, 0), entries: [], commit: commit as RaftIndex });
     queue.push(app(1, 10));
     for (let commit = 1; commit <= 1000; commit++) assert.ok(queue.push(empty(commit)));
@@ -32,7 +32,7 @@ describe("SendQueue", () => {
   });
 
   it("limits the number of messages", () => {
-    const queue = new SendQueue({ streamMessages: 3, streamBytes: 10_000 });
+    const queue = new PeerSendQueue({ streamMessages: 3, streamBytes: 10_000 });
     for (let i = 0; i < 3; i++) assert.ok(queue.push(heartbeat));
     assert.equal(queue.push(heartbeat), false);
     queue.shift();
@@ -40,7 +40,7 @@ describe("SendQueue", () => {
   });
 
   it("limits bytes, but accepts any single message", () => {
-    const queue = new SendQueue({ streamMessages: 100, streamBytes: 1000 });
+    const queue = new PeerSendQueue({ streamMessages: 100, streamBytes: 1000 });
     assert.ok(queue.push(app(1, 5000)));
     assert.equal(queue.push(app(2, 1)), false);
     queue.shift();
@@ -52,7 +52,7 @@ describe("SendQueue", () => {
   });
 
   it("releases capacity as messages are removed", () => {
-    const queue = new SendQueue({ streamMessages: 5000, streamBytes: 1_000_000 });
+    const queue = new PeerSendQueue({ streamMessages: 5000, streamBytes: 1_000_000 });
     let next = 0;
     let expected = 0;
     for (let round = 0; round < 50; round++) {

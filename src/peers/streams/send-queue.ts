@@ -13,7 +13,7 @@ export interface SendQueueLimits {
 const messageBytes = 64;
 const entryBytes = 16;
 
-export class SendQueue {
+export class PeerSendQueue {
   readonly #limits: SendQueueLimits;
   readonly #urgent = new Fifo();
   readonly #bulk = new Fifo();

@@ -18,7 +18,7 @@ import {
   versionIn,
 } from "../cluster-headers.ts";
 import { AppendDecoder } from "../frames/append-frames.ts";
-import { type FrameDecoder, FrameError } from "../frames/frame.ts";
+import { type FrameDecoder, PeerFrameError } from "../frames/frame.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
@@ -249,7 +249,7 @@ export class StreamReader {
           try {
             decoder.push(bytes, messages);
           } catch (error) {
-            if (!(error instanceof FrameError)) throw error;
+            if (!(error instanceof PeerFrameError)) throw error;
             stream.destroy(error);
           }
           const isPartial = messages.length === 0 && bytes.length >= partialBytesMin;

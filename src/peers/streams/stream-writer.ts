@@ -14,7 +14,7 @@ import { MessageEncoder } from "../frames/message-frames.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
 import type { PeerStatus } from "../peer-status.ts";
-import { SendQueue } from "./send-queue.ts";
+import { PeerSendQueue } from "./send-queue.ts";
 import { type StreamType, streamTypes } from "./stream-type.ts";
 
 export interface StreamWriterOptions {
@@ -59,7 +59,7 @@ interface Batch {
 export class StreamWriter {
   readonly #options: StreamWriterOptions;
   readonly #logger: Logger;
-  readonly #queue: SendQueue;
+  readonly #queue: PeerSendQueue;
   #stream: OutgoingStream | undefined;
   #encoder: FrameEncoder = new MessageEncoder();
   /** The batch being written. */
@@ -73,7 +73,7 @@ export class StreamWriter {
   constructor(options: StreamWriterOptions) {
     this.#options = options;
     this.#logger = options.logger;
-    this.#queue = new SendQueue(options.limits);
+    this.#queue = new PeerSendQueue(options.limits);
     this.#quiet = new IdleTimer(options.clock, options.limits.linkHeartbeatMs, () => this.#sendHeartbeat());
     this.#stall = new IdleTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
       const stream = this.#stream;

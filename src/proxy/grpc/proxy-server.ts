@@ -20,12 +20,12 @@ import { createProxyHttp } from "./http/app.ts";
 import { fetchServerMetrics } from "./http/server-metrics.ts";
 import { KnownProxies } from "./members/known-proxies.ts";
 import { keepRegistered } from "./members/register.ts";
-import { Namespace } from "./namespace/namespace.ts";
+import { ProxyNamespace } from "./namespace/namespace.ts";
 import { proxyMetrics } from "./proxy-metrics.ts";
 import { createProxyRoutes } from "./routes.ts";
 import { dialTls, listenTls } from "./tls.ts";
 import { Upstream } from "./upstream.ts";
-import type { WatchHub } from "./watch/watch-hub.ts";
+import type { ProxyWatchHub } from "./watch/watch-hub.ts";
 
 /** Process-level facilities that the caller provides. */
 export interface ProxyEnvironment {
@@ -37,7 +37,7 @@ export interface RunningProxy {
   /** The client port. */
   readonly port: number | undefined;
   readonly metricsPort: number | undefined;
-  readonly watches: WatchHub;
+  readonly watches: ProxyWatchHub;
   /** For tests: closes the upstream connections, which then reconnect. */
   dropConnections(): void;
   /** Stops the proxy, giving calls in progress up to `graceMs` to finish. */
@@ -75,7 +75,7 @@ export async function startProxy(
     const { routes, watches } = createProxyRoutes({
       upstream: new Upstream(channel),
       metrics: proxyMetrics(metrics),
-      namespace: name === "" ? undefined : new Namespace(name),
+      namespace: name === "" ? undefined : new ProxyNamespace(name),
       advertiseClientUrl: flags.string("advertise-client-url"),
       knownProxies: resolver?.knownProxies,
     });

@@ -7,17 +7,17 @@ import { type Edits, forwardServerStream, forwardUnary } from "./forward.ts";
 import { keepAliveHandler } from "./lease/keep-alive.ts";
 import { KeepAliveHub } from "./lease/keep-alive-hub.ts";
 import { type KnownProxies, memberListHandler } from "./members/known-proxies.ts";
-import type { Namespace } from "./namespace/namespace.ts";
+import type { ProxyNamespace } from "./namespace/namespace.ts";
 import * as shapes from "./namespace/shapes.ts";
 import type { ProxyMetrics } from "./proxy-metrics.ts";
 import type { Upstream } from "./upstream.ts";
 import { watchHandler } from "./watch/client-watches.ts";
-import { WatchHub } from "./watch/watch-hub.ts";
+import { ProxyWatchHub } from "./watch/watch-hub.ts";
 
 export interface RoutesOptions {
   readonly upstream: Upstream;
   readonly metrics: ProxyMetrics;
-  readonly namespace: Namespace | undefined;
+  readonly namespace: ProxyNamespace | undefined;
   /** `--advertise-client-url`. If empty, MemberList returns the cluster's members. */
   readonly advertiseClientUrl: string;
   readonly knownProxies: KnownProxies | undefined;
@@ -25,12 +25,12 @@ export interface RoutesOptions {
 
 export interface ProxyRoutes {
   readonly routes: ReadonlyMap<string, GrpcHandler>;
-  readonly watches: WatchHub;
+  readonly watches: ProxyWatchHub;
 }
 
 export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
   const { upstream, metrics, namespace, advertiseClientUrl, knownProxies } = options;
-  const watches = new WatchHub({ upstream, metrics, namespace });
+  const watches = new ProxyWatchHub({ upstream, metrics, namespace });
   const edits = namespace === undefined ? new Map<string, Edits>() : editsOf(namespace);
   const routes = new Map<string, GrpcHandler>();
   for (const { path, kind } of services.flatMap(methodsOf)) {
@@ -48,7 +48,7 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
 }
 
 /** As in etcd, the Lock and Election services are not namespaced. */
-function editsOf(namespace: Namespace): Map<string, Edits> {
+function editsOf(namespace: ProxyNamespace): Map<string, Edits> {
   const edit = (request: shapes.Shape | undefined, response: shapes.Shape): Edits => ({
     ...(request === undefined ? {} : { request: (message) => namespace.edit(message, request) }),
     response: (message) => namespace.editLarge(message, response),

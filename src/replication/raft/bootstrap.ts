@@ -35,7 +35,7 @@ import {
   wasBootstrapped,
 } from "./join-cluster.ts";
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
-import { RaftLog } from "./raft-log.ts";
+import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { reconcile } from "./reconcile.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment {
@@ -87,7 +87,7 @@ export interface RaftMember {
   /** A previous process may have acknowledged the entries up to this index. */
   readonly replayIndex: RaftIndex;
   /** Returns the factory of this member's log, which communicates through `peers`. */
-  connect(peers: RaftPeers): LogFactory<RaftLog>;
+  connect(peers: RaftPeers): LogFactory<RaftReplicatedLog>;
 }
 
 /** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */
@@ -159,7 +159,7 @@ async function bootstrapWith(
     state,
     replayIndex: node.lastIndex,
     connect: (peers) => (machine, listener) =>
-      new RaftLog({ ...options, node, wal, peers, remotes }, machine, listener),
+      new RaftReplicatedLog({ ...options, node, wal, peers, remotes }, machine, listener),
   };
 }
 

@@ -26,7 +26,7 @@ export interface LeadershipDependencies extends RaftEnvironment {
  */
 const fastForwardWindowMs = 5_000;
 
-export class Leadership {
+export class RaftLeadership {
   readonly #deps: LeadershipDependencies;
   /** The latest term whose initial empty entry this member has applied. */
   #appliedLeaderTerm = 0 as Term;

@@ -13,7 +13,7 @@ import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { Leadership } from "./leadership.ts";
+import type { RaftLeadership } from "./leadership.ts";
 import type { RaftLoop } from "./raft-loop.ts";
 
 /**
@@ -35,7 +35,7 @@ export interface LinearizableReadsOptions {
   readonly machine: Pick<StateMachine, "whenApplied">;
   readonly clock: Clock;
   readonly loop: Pick<RaftLoop, "process">;
-  readonly leadership: Pick<Leadership, "isSoleVoterLeader">;
+  readonly leadership: Pick<RaftLeadership, "isSoleVoterLeader">;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
   readonly metrics: Pick<ServerMetrics, "readIndexesSlow" | "readIndexesFailed">;

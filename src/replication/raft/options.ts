@@ -1,4 +1,4 @@
-/** The settings and dependencies of a `RaftLog`. */
+/** The settings and dependencies of a `RaftReplicatedLog`. */
 
 import type { Message } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";

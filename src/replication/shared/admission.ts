@@ -20,7 +20,7 @@ import { type LostPosition, RestartError } from "./restart-error.ts";
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
 const exitDelayMs = 1000;
 
-export interface AdmissionOptions {
+export interface SharedLogAdmissionOptions {
   readonly plan: JoinPlan;
   readonly lostPosition: LostPosition | undefined;
   /** Called once the cluster has moved past `lostPosition`. */
@@ -31,8 +31,8 @@ export interface AdmissionOptions {
   readonly listener: Pick<LogListener, "replayed" | "memberRemoved" | "failed">;
 }
 
-export class Admission {
-  readonly #options: AdmissionOptions;
+export class SharedLogAdmission {
+  readonly #options: SharedLogAdmissionOptions;
   #hasJoined = false;
   #lostPosition: LostPosition | undefined;
   #isJumpPending = false;
@@ -40,7 +40,7 @@ export class Admission {
   /** Set once this member has proposed its own removal. */
   isLeaving = false;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: SharedLogAdmissionOptions) {
     this.#options = options;
     this.#lostPosition = options.lostPosition;
   }

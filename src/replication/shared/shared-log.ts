@@ -26,7 +26,7 @@ import {
 } from "../log.ts";
 import { PeerSet, type PeerSetOptions } from "../peer-set.ts";
 import { ProposalQueue } from "../proposal-queue.ts";
-import { Admission, type AdmissionOptions } from "./admission.ts";
+import { SharedLogAdmission, type SharedLogAdmissionOptions } from "./admission.ts";
 import { ConfirmedReads } from "./confirmed-reads.ts";
 import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
@@ -36,7 +36,7 @@ import { departure, idsAfter, notOnSharedLog, removedBy, SharedMembers, sharesUr
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
 import { settleMove, showsRestore } from "./restore.ts";
-import { SnapshotUploader } from "./snapshots.ts";
+import { SnapshotPublisher } from "./snapshots.ts";
 import { StoreMonitor } from "./store-monitor.ts";
 
 /** The leader removes a member that has not responded for this long. */
@@ -54,7 +54,7 @@ export interface SharedLogSettings extends Timing {
 export type SharedPeers = PeerSetOptions["peers"] & { send(messages: readonly Message[]): void };
 
 export interface SharedLogOptions
-  extends Pick<AdmissionOptions, "plan" | "lostPosition" | "onRecovered" | "node"> {
+  extends Pick<SharedLogAdmissionOptions, "plan" | "lostPosition" | "onRecovered" | "node"> {
   /** Used only for the node's calls. The log closes both stores. */
   readonly store: LogStore;
   /** Used for snapshots, trimming and backups. */
@@ -81,8 +81,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   readonly #listener: LogListener;
   readonly #queue: ProposalQueue;
   readonly #reads: ConfirmedReads;
-  readonly #admission: Admission;
-  readonly #snapshots: SnapshotUploader;
+  readonly #admission: SharedLogAdmission;
+  readonly #snapshots: SnapshotPublisher;
   readonly #peerSet: PeerSet;
   /** The leader and term that the listener was last notified of. */
   #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
@@ -126,12 +126,12 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       onPace: () => this.#run(),
     });
     this.#reads = new ConfirmedReads(machine, clock);
-    this.#admission = new Admission({ ...options, proposals, listener });
+    this.#admission = new SharedLogAdmission({ ...options, proposals, listener });
     const logBytesMin = settings.logBytesMax;
     const { bulkStore: store } = options;
     const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), store.displayName);
     this.dependency = new StoreMonitor(store.displayName, metrics, clock);
-    this.#snapshots = new SnapshotUploader({ store, machine, clock, logger, metrics, logBytesMin });
+    this.#snapshots = new SnapshotPublisher({ store, machine, clock, logger, metrics, logBytesMin });
     const removalDelayMs = 2 * electionTimeoutMs(settings);
     this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs, ownUrls: options.plan.peerUrls });
     this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });

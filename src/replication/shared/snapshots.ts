@@ -38,7 +38,7 @@ export async function* partsOf(
   }
 }
 
-export interface SnapshotUploaderOptions {
+export interface SnapshotPublisherOptions {
   readonly store: LogStore;
   readonly machine: Pick<StateMachine, "snapshot" | "scheduler" | "alarms">;
   readonly clock: Clock;
@@ -49,8 +49,8 @@ export interface SnapshotUploaderOptions {
 }
 
 /** Uploads a snapshot when the log has grown by the size of the previous one, so that uploads at most double the writes. */
-export class SnapshotUploader {
-  readonly #options: SnapshotUploaderOptions;
+export class SnapshotPublisher {
+  readonly #options: SnapshotPublisherOptions;
   /** Undefined until this leader has inspected the log. */
   #due: { readonly atBytes: number; readonly atMs: number } | undefined;
   /** The size of the log after the newest snapshot. */
@@ -63,7 +63,7 @@ export class SnapshotUploader {
   #running: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(options: SnapshotUploaderOptions) {
+  constructor(options: SnapshotPublisherOptions) {
     this.#options = options;
   }
 

@@ -16,7 +16,7 @@ export interface ResponseReceiver {
   fail(error: Error): void;
 }
 
-export class ClientConnection {
+export class Http1ClientConnection {
   readonly #socket: Socket;
   readonly #parser: HttpParser<ResponseHead>;
   readonly #onClosed: () => void;

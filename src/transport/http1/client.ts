@@ -6,7 +6,7 @@ import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import type { HttpHeaders } from "../http.ts";
-import { ClientConnection } from "./client-connection.ts";
+import { Http1ClientConnection } from "./client-connection.ts";
 import { aborted, dial, hostPort, type Redirect, type TlsSource } from "./dial.ts";
 import { HttpError, writeHead } from "./head.ts";
 import type { Http1Limits } from "./limits.ts";
@@ -33,7 +33,7 @@ export interface HttpClientOptions {
 }
 
 interface Idle {
-  readonly connection: ClientConnection;
+  readonly connection: Http1ClientConnection;
   readonly timer: Timer;
 }
 
@@ -41,7 +41,7 @@ export class HttpClient {
   readonly #options: HttpClientOptions;
   /** Idle connections by URL. */
   readonly #idle = new Map<string, Idle[]>();
-  readonly #all = new Set<ClientConnection>();
+  readonly #all = new Set<Http1ClientConnection>();
   #isClosed = false;
 
   constructor(options: HttpClientOptions) {
@@ -114,12 +114,12 @@ export class HttpClient {
     for (const connection of this.#all) connection.destroy(aborted());
   }
 
-  async #connect(url: EtcdUrl, signal: AbortSignal | undefined): Promise<ClientConnection> {
+  async #connect(url: EtcdUrl, signal: AbortSignal | undefined): Promise<Http1ClientConnection> {
     if (this.#isClosed) throw aborted();
     const { clock, dialTimeoutMs, tls, localAddress, limits, redirect } = this.#options;
     const address = redirect?.(url) ?? url;
     const socket = await dial(address, { clock, timeoutMs: dialTimeoutMs, tls, localAddress, signal });
-    const connection: ClientConnection = new ClientConnection(socket, limits, () => {
+    const connection: Http1ClientConnection = new Http1ClientConnection(socket, limits, () => {
       this.#all.delete(connection);
       this.#dropIdle(url, connection);
     });
@@ -129,7 +129,7 @@ export class HttpClient {
   }
 
   #exchange(
-    connection: ClientConnection,
+    connection: Http1ClientConnection,
     url: EtcdUrl,
     request: ClientRequest,
     options: WaitOptions,
@@ -160,7 +160,7 @@ export class HttpClient {
   /** Awaits `work`. On timeout or abort, destroys the connection, which makes `work` reject. */
   async #within<T>(
     work: Promise<T>,
-    connection: ClientConnection,
+    connection: Http1ClientConnection,
     timeoutMs: number,
     signal: AbortSignal | undefined,
   ): Promise<T> {
@@ -184,7 +184,7 @@ export class HttpClient {
     return body === undefined || body.length === 0 ? head : Buffer.concat([head, body]);
   }
 
-  #takeIdle(url: EtcdUrl): ClientConnection | undefined {
+  #takeIdle(url: EtcdUrl): Http1ClientConnection | undefined {
     const list = this.#idle.get(url.href);
     for (let idle = list?.pop(); idle !== undefined; idle = list?.pop()) {
       idle.timer.cancel();
@@ -194,7 +194,7 @@ export class HttpClient {
     return undefined;
   }
 
-  #release(url: EtcdUrl, connection: ClientConnection): void {
+  #release(url: EtcdUrl, connection: Http1ClientConnection): void {
     const list = this.#idle.get(url.href) ?? [];
     const { limits, clock } = this.#options;
     if (!connection.isReusable || this.#isClosed || list.length >= limits.idleConnections) {
@@ -207,7 +207,7 @@ export class HttpClient {
     this.#idle.set(url.href, list);
   }
 
-  #dropIdle(url: EtcdUrl, connection: ClientConnection): void {
+  #dropIdle(url: EtcdUrl, connection: Http1ClientConnection): void {
     const list = this.#idle.get(url.href);
     const at = list?.findIndex((idle) => idle.connection === connection) ?? -1;
     if (list === undefined || at < 0) return;

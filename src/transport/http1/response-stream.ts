@@ -1,7 +1,7 @@
 /** A response with an unbounded body: a stream of messages. */
 
 import type { HttpHeaders } from "../http.ts";
-import type { ClientConnection } from "./client-connection.ts";
+import type { Http1ClientConnection } from "./client-connection.ts";
 import type { ResponseHead } from "./head.ts";
 
 /** Exactly one of `end` and `fail` is called, and nothing after it. */
@@ -15,11 +15,11 @@ export interface StreamConsumer {
 export class ResponseStream {
   readonly status: number;
   readonly headers: HttpHeaders;
-  readonly #connection: ClientConnection;
+  readonly #connection: Http1ClientConnection;
   #consumer: StreamConsumer | undefined;
   #outcome: Error | "end" | undefined;
 
-  constructor(head: ResponseHead, connection: ClientConnection) {
+  constructor(head: ResponseHead, connection: Http1ClientConnection) {
     this.status = head.status;
     this.headers = head.headers;
     this.#connection = connection;
@@ -82,7 +82,10 @@ export class ResponseStream {
 /**
  * Sends a request and resolves when the response head arrives. The body stays paused until it is consumed.
  */
-export function openResponse(connection: ClientConnection, request: Uint8Array): Promise<ResponseStream> {
+export function openResponse(
+  connection: Http1ClientConnection,
+  request: Uint8Array,
+): Promise<ResponseStream> {
   return new Promise((resolve, reject) => {
     let stream: ResponseStream | undefined;
     const finished = (outcome: Error | "end"): void => {

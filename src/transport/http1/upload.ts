@@ -4,7 +4,7 @@ import { concatBytes } from "../../lib/bytes.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { HttpHeaders } from "../http.ts";
-import type { ClientConnection } from "./client-connection.ts";
+import type { Http1ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
 import type { ClientResponse } from "./messages.ts";
 
@@ -25,7 +25,7 @@ export interface UploadBody {
 
 /** Uploads `body`. An early response stops the upload. */
 export async function upload(
-  connection: ClientConnection,
+  connection: Http1ClientConnection,
   head: Uint8Array,
   body: UploadBody,
   clock: Clock,
@@ -77,7 +77,7 @@ export async function upload(
 }
 
 function receive(
-  connection: ClientConnection,
+  connection: Http1ClientConnection,
   head: Uint8Array,
   maxBytes: number,
   interim: () => void,
@@ -104,7 +104,7 @@ function receive(
 }
 
 /** Resolves when the connection can accept the next chunk. */
-function sendChunk(connection: ClientConnection, chunk: Uint8Array): Promise<void> {
+function sendChunk(connection: Http1ClientConnection, chunk: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     const framed = Buffer.concat([Buffer.from(`${chunk.length.toString(16)}\r\n`), chunk, crlf]);
     if (connection.write(framed, resolve)) resolve();

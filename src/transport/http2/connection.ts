@@ -18,11 +18,11 @@ import type { ConnectionLimits } from "./limits.ts";
 import { LingeringStreams } from "./lingering-streams.ts";
 import { Output } from "./output.ts";
 import {
-  ConnectionError,
   defaultHeaderTableBytes,
   defaultInitialWindow,
   defaultMaxFrameBytes,
   ErrorCode,
+  Http2ConnectionError,
   StreamError,
   settingInitialWindowSize,
   settingMaxConcurrentStreams,
@@ -182,7 +182,7 @@ export class Http2Connection {
     if (this.#reset.has(streamId)) return;
     if (what === "DATA") throw new StreamError(streamId, ErrorCode.streamClosed, "DATA on a closed stream");
     const code = this.#ended.has(streamId) ? ErrorCode.streamClosed : ErrorCode.protocolError;
-    throw new ConnectionError(code, `${what} on a closed stream`);
+    throw new Http2ConnectionError(code, `${what} on a closed stream`);
   }
 
   /**
@@ -191,7 +191,7 @@ export class Http2Connection {
    */
   checkNotIdle(streamId: number, what: string): void {
     if (streamId > this.lastStreamId || (streamId & 1) === 0) {
-      throw new ConnectionError(ErrorCode.protocolError, `${what} on an idle stream`);
+      throw new Http2ConnectionError(ErrorCode.protocolError, `${what} on an idle stream`);
     }
   }
 
@@ -317,7 +317,10 @@ export class Http2Connection {
     this.#unsent.count();
     if (!this.guard.allowsOutput(this.output.sentBytes, this.socket.writableLength)) {
       this.fail(
-        new ConnectionError(ErrorCode.enhanceYourCalm, "too many unread PING and SETTINGS acknowledgements"),
+        new Http2ConnectionError(
+          ErrorCode.enhanceYourCalm,
+          "too many unread PING and SETTINGS acknowledgements",
+        ),
       );
     }
     if (isUnfinished) setImmediate(() => this.requestFlush());
@@ -372,7 +375,7 @@ export class Http2Connection {
   /** Closes the connection after an error, sending GOAWAY first. */
   fail(cause: unknown): void {
     if (this.isClosing) return;
-    const isProtocol = cause instanceof ConnectionError;
+    const isProtocol = cause instanceof Http2ConnectionError;
     this.environment.counters.connectionErrors++;
     this.environment.onError(cause, this);
     const code = isProtocol ? cause.code : ErrorCode.internalError;
@@ -402,7 +405,7 @@ export class Http2Connection {
 
   /** Closes without GOAWAY, because the peer is unresponsive. */
   abandon(reason: string): void {
-    this.environment.onError(new ConnectionError(ErrorCode.noError, reason), this);
+    this.environment.onError(new Http2ConnectionError(ErrorCode.noError, reason), this);
     this.#onSocketClosed();
   }
 
@@ -437,7 +440,7 @@ export class Http2Connection {
   }
 
   #evict(reason: string): void {
-    this.environment.onError(new ConnectionError(ErrorCode.enhanceYourCalm, reason), this);
+    this.environment.onError(new Http2ConnectionError(ErrorCode.enhanceYourCalm, reason), this);
     this.#closeNow(ErrorCode.enhanceYourCalm, reason);
   }
 

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
 import { frameBytes } from "../testing/raw-client.ts";
 import { FrameReader } from "./frame-reader.ts";
-import { ConnectionError, ErrorCode } from "./protocol.ts";
+import { ErrorCode, Http2ConnectionError } from "./protocol.ts";
 
 interface Seen {
   type: number;
@@ -77,7 +77,7 @@ describe("FrameReader", () => {
       const reader = new FrameReader(new Recorder(), 100);
       assert.throws(
         () => reader.read(tooLarge.subarray(0, cut), 0),
-        (cause) => cause instanceof ConnectionError && cause.code === ErrorCode.frameSizeError,
+        (cause) => cause instanceof Http2ConnectionError && cause.code === ErrorCode.frameSizeError,
       );
     }
   });

@@ -1,10 +1,10 @@
 import {
-  ConnectionError,
   ErrorCode,
   flagEndStream,
   flagPadded,
   frameData,
   frameHeaderBytes,
+  Http2ConnectionError,
   readUint32,
 } from "./protocol.ts";
 
@@ -118,8 +118,8 @@ export class FrameReader {
   }
 }
 
-function tooLarge(length: number): ConnectionError {
-  return new ConnectionError(
+function tooLarge(length: number): Http2ConnectionError {
+  return new Http2ConnectionError(
     ErrorCode.frameSizeError,
     `frame of ${length} bytes exceeds the maximum frame size`,
   );

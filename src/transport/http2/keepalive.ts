@@ -1,6 +1,6 @@
 import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 import type { FrameWriter } from "./frame-writer.ts";
-import { ConnectionError, ErrorCode } from "./protocol.ts";
+import { ErrorCode, Http2ConnectionError } from "./protocol.ts";
 
 interface KeepaliveConnection {
   readonly frames: FrameWriter;
@@ -57,7 +57,7 @@ export class Keepalive implements TimerTarget {
 
   /**
    * Records a client PING that is not an acknowledgement.
-   * @throws ConnectionError if the client pings too often.
+   * @throws Http2ConnectionError if the client pings too often.
    */
   onPing(nowMs: number): void {
     if (this.#limits === undefined) return;
@@ -72,7 +72,7 @@ export class Keepalive implements TimerTarget {
       this.#connection.streams.size > 0 ? this.#limits.keepaliveMinTimeMs : minTimeWithoutStreamMs;
     if (nowMs - last < minMs) this.#strikes++;
     if (this.#strikes > maxPingStrikes)
-      throw new ConnectionError(ErrorCode.enhanceYourCalm, "too_many_pings");
+      throw new Http2ConnectionError(ErrorCode.enhanceYourCalm, "too_many_pings");
   }
 
   onTimer(): void {

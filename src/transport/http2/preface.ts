@@ -1,6 +1,6 @@
 import type { CoarseTimers, TimerEntry } from "../timers/coarse-timers.ts";
 import type { ConnectionLimits } from "./limits.ts";
-import { ConnectionError, clientPreface, ErrorCode, flagAck, frameSettings } from "./protocol.ts";
+import { clientPreface, ErrorCode, flagAck, frameSettings, Http2ConnectionError } from "./protocol.ts";
 
 export interface PrefaceConnection {
   readonly environment: { readonly timers: CoarseTimers };
@@ -21,7 +21,7 @@ export class Preface {
     this.#timer = connection.environment.timers.arm(connection.limits.prefaceTimeoutMs, {
       onTimer: () =>
         connection.fail(
-          new ConnectionError(ErrorCode.protocolError, "timed out waiting for the connection preface"),
+          new Http2ConnectionError(ErrorCode.protocolError, "timed out waiting for the connection preface"),
         ),
     });
   }
@@ -31,7 +31,7 @@ export class Preface {
     let at = 0;
     while (at < chunk.length && this.#matched < clientPreface.length) {
       if (chunk[at++] !== clientPreface[this.#matched++]) {
-        throw new ConnectionError(ErrorCode.protocolError, "bad connection preface");
+        throw new Http2ConnectionError(ErrorCode.protocolError, "bad connection preface");
       }
     }
     return at;
@@ -39,7 +39,7 @@ export class Preface {
 
   onFirstFrame(type: number, flags: number): void {
     if (type !== frameSettings || flags & flagAck) {
-      throw new ConnectionError(ErrorCode.protocolError, "the first frame is not SETTINGS");
+      throw new Http2ConnectionError(ErrorCode.protocolError, "the first frame is not SETTINGS");
     }
     this.isDone = true;
     this.stop();

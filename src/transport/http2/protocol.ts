@@ -62,12 +62,12 @@ export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 export const clientPreface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
 /** A connection error: the server sends GOAWAY with `code` and closes the socket (5.4.1). */
-export class ConnectionError extends Error {
+export class Http2ConnectionError extends Error {
   readonly code: ErrorCode;
 
   constructor(code: ErrorCode, message: string) {
     super(message);
-    this.name = "ConnectionError";
+    this.name = "Http2ConnectionError";
     this.code = code;
   }
 }

@@ -2,7 +2,12 @@ import type { RequestAccount } from "../admission/request-budget.ts";
 import { throttledBytesMax } from "../admission/request-budget.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { ConnectionLimits } from "./limits.ts";
-import { ConnectionError, defaultInitialWindow, ErrorCode, settingInitialWindowSize } from "./protocol.ts";
+import {
+  defaultInitialWindow,
+  ErrorCode,
+  Http2ConnectionError,
+  settingInitialWindowSize,
+} from "./protocol.ts";
 import type { StreamTable } from "./stream-table.ts";
 
 interface ReceiveConnection {
@@ -50,13 +55,13 @@ export class ReceiveWindow {
 
   /**
    * Accounts for a DATA frame of `bytes`.
-   * @throws ConnectionError if a client that is being throttled overruns the connection window.
+   * @throws Http2ConnectionError if a client that is being throttled overruns the connection window.
    */
   onData(bytes: number): void {
     this.#availableBytes -= bytes;
     this.update();
     if (this.#availableBytes < 0) {
-      throw new ConnectionError(ErrorCode.flowControlError, "DATA exceeds the connection window");
+      throw new Http2ConnectionError(ErrorCode.flowControlError, "DATA exceeds the connection window");
     }
   }
 

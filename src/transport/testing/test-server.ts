@@ -1,7 +1,7 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { GrpcCall, GrpcHandler, GrpcLimits, Peer } from "../grpc.ts";
 import type { FetchHandler } from "../http.ts";
-import type { ConnectionError } from "../http2/protocol.ts";
+import type { Http2ConnectionError } from "../http2/protocol.ts";
 import type { Listener } from "../listen/listener.ts";
 import { RpcServer, type RpcServerOptions } from "../rpc-server.ts";
 
@@ -39,7 +39,7 @@ export class TestServer {
       limits: testLimits,
       observer: {
         onInternalError: (cause) => internalErrors.push(cause),
-        onConnectionError: (cause: ConnectionError, _peer: Peer) => errors.push(cause.message),
+        onConnectionError: (cause: Http2ConnectionError, _peer: Peer) => errors.push(cause.message),
       },
       ...options,
     });

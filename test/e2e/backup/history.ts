@@ -1,7 +1,7 @@
 /** Records a cluster's keys at every revision, using a watch from the first revision. */
 import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
-import { Watcher } from "../../../src/client/watcher.ts";
+import { WatchMultiplexer } from "../../../src/client/watcher.ts";
 import type { KeyValue } from "../../../src/gen/plain.ts";
 import { eventually } from "../../support/report.ts";
 
@@ -24,13 +24,13 @@ export function rowOf(
 
 export class History {
   readonly #client: Client;
-  readonly #watcher: Watcher;
+  readonly #watcher: WatchMultiplexer;
   readonly #changes: Change[] = [];
   #end: string | undefined;
 
   constructor(endpoints: readonly string[]) {
     this.#client = new Client({ endpoints });
-    this.#watcher = new Watcher(this.#client, { requireLeader: false });
+    this.#watcher = new WatchMultiplexer(this.#client, { requireLeader: false });
     void this.#follow();
   }
 

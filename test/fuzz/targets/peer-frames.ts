@@ -7,8 +7,8 @@ import { AppendDecoder, AppendEncoder } from "../../../src/peers/frames/append-f
 import {
   type FrameDecoder,
   type FrameEncoder,
-  FrameError,
   linkHeartbeat,
+  PeerFrameError,
 } from "../../../src/peers/frames/frame.ts";
 import { MessageDecoder, MessageEncoder } from "../../../src/peers/frames/message-frames.ts";
 import { outcome, splitInTwo } from "../split.ts";
@@ -89,8 +89,8 @@ export function open(): Target {
     run(input) {
       const kind = kinds[(input[0] ?? 0) % kinds.length]!;
       const bytes = input.slice(2);
-      const messages = outcome(FrameError, () => decode(kind, [bytes]));
-      const cut = outcome(FrameError, () => decode(kind, splitInTwo(bytes, input[1] ?? 0)));
+      const messages = outcome(PeerFrameError, () => decode(kind, [bytes]));
+      const cut = outcome(PeerFrameError, () => decode(kind, splitInTwo(bytes, input[1] ?? 0)));
       assert.deepEqual(cut, messages, "the result depends on the split point");
       if (typeof messages === "string") return;
       const sent = messages.map(kind.carried);

@@ -7,7 +7,7 @@ import { type Entry, EntryType, emptyConfState } from "../../../src/codec/raftpb
 import { createMessage, type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
-import { FrameError } from "../../../src/peers/frames/frame.ts";
+import { PeerFrameError } from "../../../src/peers/frames/frame.ts";
 import { MessageDecoder, MessageEncoder } from "../../../src/peers/frames/message-frames.ts";
 import { ConfChangeError } from "../../../src/raft/confchange/changer.ts";
 import { freshStart, type RaftStart } from "../../../src/raft/log/start.ts";
@@ -84,7 +84,7 @@ export function open(): Target {
 function check(input: Uint8Array): void {
   const messages: Message[] = [];
   const limits = { messageBytes: 1024 * 1024, messageEntries: 1000 };
-  catchExpected([FrameError], () => new MessageDecoder(limits).push(input, messages));
+  catchExpected([PeerFrameError], () => new MessageDecoder(limits).push(input, messages));
   const node = new RawNode({ id: one, electionTicks: 10, heartbeatTicks: 1, randomBelow: () => 0 }, start);
   drainReady(node);
   for (const message of messages) {

@@ -9,7 +9,7 @@ import { PeerPort } from "../../../src/embed/peer-port.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
-import { Leadership, type LeadershipDependencies } from "../../../src/replication/raft/leadership.ts";
+import { type LeadershipDependencies, RaftLeadership } from "../../../src/replication/raft/leadership.ts";
 import { freePort } from "../../support/ports.ts";
 import { testSettings } from "../../support/test-server.ts";
 
@@ -64,7 +64,7 @@ describe("--initial-election-tick-advance", () => {
       peers: { activeSinceMs: () => 1 },
       node: { tick: () => count++ },
     } as unknown as LeadershipDependencies;
-    const leadership = new Leadership(deps);
+    const leadership = new RaftLeadership(deps);
     leadership.start(0);
     leadership.tick(100);
     leadership.tick(200);

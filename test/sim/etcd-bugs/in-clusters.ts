@@ -4,7 +4,7 @@ import type { TxnRequest } from "../../../src/codec/kv.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
 import type { Steps } from "../../../src/lib/steps.ts";
 import type { ChangeSlice } from "../../../src/mvcc/types.ts";
-import type { Watcher } from "../../../src/mvcc/watch/watcher.ts";
+import type { StoreWatcher } from "../../../src/mvcc/watch/watcher.ts";
 import type { InjectedBug } from "../injected-bug.ts";
 import { DurableStore } from "../world/durable-store.ts";
 import type { EtcdBugText } from "./etcd-bug.ts";
@@ -88,7 +88,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   firstSeed: 250,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
-    const watchers = new Set<Watcher>();
+    const watchers = new Set<StoreWatcher>();
     const { start, end, restore } = watchHub;
     watchHub.start = (watcher) => {
       watchers.add(watcher);

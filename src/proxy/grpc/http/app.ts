@@ -2,7 +2,7 @@
 
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
-import { Watcher } from "../../../client/watcher.ts";
+import { WatchMultiplexer } from "../../../client/watcher.ts";
 import { hasReason } from "../../../errors/etcd-error.ts";
 import { addPprof, type Profiles } from "../../../http/debug/pprof.ts";
 import { rejectOtherMethods } from "../../../http/health.ts";
@@ -83,7 +83,7 @@ async function checkProxy(self: Client | undefined): Promise<string> {
  * is permitted.
  */
 async function checkWatch(self: Client): Promise<string> {
-  const watcher = new Watcher(self, { requireLeader: false });
+  const watcher = new WatchMultiplexer(self, { requireLeader: false });
   const result = Promise.withResolvers<string>();
   const timer = new IoAwareTimer(watchTimeoutMs, () => result.resolve("WATCH TIMEOUT"));
   const watch = watcher.watch({ key: probeKey });

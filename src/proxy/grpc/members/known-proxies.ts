@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
-import { Watcher } from "../../../client/watcher.ts";
+import { WatchMultiplexer } from "../../../client/watcher.ts";
 import { encode } from "../../../codec/messages.ts";
 import { prefixEnd } from "../../../lib/bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -58,7 +58,7 @@ export class KnownProxies {
     const { kvs, header } = await client.unary(range, { key, range_end: rangeEnd }, { signal });
     this.#byKey.clear();
     for (const kv of kvs) this.#set(kv.key, kv.value);
-    const watcher = new Watcher(client, { requireLeader: false });
+    const watcher = new WatchMultiplexer(client, { requireLeader: false });
     const close = (): void => watcher.close();
     signal.addEventListener("abort", close, { once: true });
     try {

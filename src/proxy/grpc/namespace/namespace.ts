@@ -16,7 +16,7 @@ const fieldsPerStep = 256;
 /** Number of chunks that are concatenated into one buffer. */
 const chunksMax = 256;
 
-export class Namespace {
+export class ProxyNamespace {
   readonly #prefix: Buffer;
   readonly #end: Uint8Array;
 

@@ -16,7 +16,7 @@ import { callUnary } from "../call-unary.ts";
 import { toRequestError } from "../forward.ts";
 import { Receiver } from "./receiver.ts";
 import { headerOf, noHeader } from "./upstream-response.ts";
-import type { WatchHub } from "./watch-hub.ts";
+import type { ProxyWatchHub } from "./watch-hub.ts";
 import { identityOf } from "./watch-hub.ts";
 import type { WatchSession } from "./watch-session.ts";
 
@@ -36,13 +36,13 @@ const rejectionCodes: ReadonlySet<GrpcCode> = new Set([
   GrpcCode.invalidArgument,
 ]);
 
-export function watchHandler(hub: WatchHub): StreamRequestHandler {
+export function watchHandler(hub: ProxyWatchHub): StreamRequestHandler {
   return { kind: "stream", open: (call) => new ClientWatches(hub, call) };
 }
 
 export class ClientWatches {
   readonly session: WatchSession;
-  readonly #hub: WatchHub;
+  readonly #hub: ProxyWatchHub;
   readonly #call: GrpcCall;
   readonly #receivers = new Map<bigint, Receiver>();
   readonly #closed = new AbortController();
@@ -59,7 +59,7 @@ export class ClientWatches {
    */
   #progress: { readonly sessions: Set<WatchSession>; revision: number } | undefined;
 
-  constructor(hub: WatchHub, call: GrpcCall) {
+  constructor(hub: ProxyWatchHub, call: GrpcCall) {
     this.#hub = hub;
     this.#call = call;
     this.session = hub.sessionFor(call.metadata);

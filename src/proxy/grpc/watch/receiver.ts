@@ -34,7 +34,7 @@ export interface ReceiverOptions {
 export class Receiver {
   readonly id: bigint;
   readonly owner: ReceiverOwner;
-  /** Updated by `WatchHub.join`. */
+  /** Updated by `ProxyWatchHub.join`. */
   group: ReceiverGroup;
   readonly #wantsProgress: boolean;
   readonly #wantsFragments: boolean;

@@ -1,7 +1,7 @@
 /** The watches of all clients. */
 import type { Metadata } from "../../../transport/grpc.ts";
 import type { Field } from "../../../transport/hpack/encoder.ts";
-import type { Namespace } from "../namespace/namespace.ts";
+import type { ProxyNamespace } from "../namespace/namespace.ts";
 import { event } from "../namespace/shapes.ts";
 import type { ProxyMetrics } from "../proxy-metrics.ts";
 import type { Upstream } from "../upstream.ts";
@@ -11,13 +11,13 @@ import { type GroupOptions, WatchSession } from "./watch-session.ts";
 
 export interface WatchHubOptions {
   readonly upstream: Upstream;
-  readonly namespace: Namespace | undefined;
+  readonly namespace: ProxyNamespace | undefined;
   readonly metrics: ProxyMetrics;
 }
 
-export class WatchHub {
+export class ProxyWatchHub {
   readonly upstream: Upstream;
-  readonly namespace: Namespace | undefined;
+  readonly namespace: ProxyNamespace | undefined;
   readonly metrics: ProxyMetrics;
   /** Strips the namespace from an event's keys. */
   readonly editEvent: ((bytes: Uint8Array) => Uint8Array) | undefined;

@@ -41,7 +41,7 @@ export interface AdmissionOptions {
 }
 
 /** Adds members as learners, one at a time. A returning member has lost its disk, so its old ID is removed first. */
-export class Admission {
+export class LearnerAdmission {
   readonly #options: AdmissionOptions;
   #isBusy = false;
 

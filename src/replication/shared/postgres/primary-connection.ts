@@ -8,7 +8,7 @@ import { lookupHost } from "../../../runtime/lookup-host.ts";
 import { LogStoreError, silenceFactor } from "../log-store.ts";
 import { dial, type Endpoint, readSettingFile } from "./dial.ts";
 import { classify, isDisconnect, permanent, transient } from "./failures.ts";
-import { type Login, type Result, Session } from "./session.ts";
+import { type Login, PostgresSession, type Result } from "./session.ts";
 import { commentFor, describeServer, findStuck, terminate } from "./statements.ts";
 
 export interface ConnectionOptions {
@@ -42,7 +42,7 @@ export class PrimaryConnection {
   readonly #options: ConnectionOptions;
   /** The first is the current host. `failures` selects which of a host's addresses is tried first. */
   readonly #hosts: (PostgresHost & { failures: number })[];
-  #session: Session | undefined;
+  #session: PostgresSession | undefined;
   #hasFailed = false;
   #isClosed = false;
   #running: AbortController | undefined;
@@ -111,7 +111,7 @@ export class PrimaryConnection {
     const bytes = values?.find((value) => value instanceof Uint8Array)?.length ?? 0;
     const limitMs =
       this.#options.timeoutMs * (mode === "quick" ? 1 : bulkTimeoutFactor) * silenceFactor(bytes);
-    const send = (session: Session) => {
+    const send = (session: PostgresSession) => {
       this.#limitSilence(limitMs);
       return abortable(session.query<Row>(text, values), signal);
     };
@@ -160,7 +160,7 @@ export class PrimaryConnection {
   }
 
   /** Tries each host once. The error is permanent only if it is for every host. */
-  async #connect(signal: AbortSignal): Promise<Session> {
+  async #connect(signal: AbortSignal): Promise<PostgresSession> {
     const { url, timeoutMs } = this.#options;
     this.#disconnect();
     this.#limitSilence(url.connectTimeoutMs || timeoutMs);
@@ -198,7 +198,7 @@ export class PrimaryConnection {
   }
 
   /** Tries each address of the current host, since one name may stand for the primary and its standbys. */
-  async #connectToHost(login: Login, signal: AbortSignal): Promise<Session> {
+  async #connectToHost(login: Login, signal: AbortSignal): Promise<PostgresSession> {
     const current = this.#hosts[0]!;
     const { host, port } = current;
     const addresses = host.startsWith("/") ? [undefined] : await abortable(lookupHost(host), signal);
@@ -216,14 +216,14 @@ export class PrimaryConnection {
     throw errors.find(({ isPermanent }) => isPermanent) ?? errors[0];
   }
 
-  async #open(endpoint: Endpoint, login: Login, signal: AbortSignal): Promise<Session> {
+  async #open(endpoint: Endpoint, login: Login, signal: AbortSignal): Promise<PostgresSession> {
     const dialing = dial(this.#options.url, endpoint, signal);
     const socket = await abortable(dialing, signal).catch((cause) => {
       // The dial may have succeeded just as the time ran out.
       dialing.then((late) => late.destroy(), ignore);
       throw cause;
     });
-    const session = new Session(socket, login, (message) => this.#warn(message));
+    const session = new PostgresSession(socket, login, (message) => this.#warn(message));
     this.#session = session;
     this.sessions++;
     this.#limitSilence();
@@ -239,7 +239,7 @@ export class PrimaryConnection {
     return session;
   }
 
-  async #checkRole(session: Session): Promise<void> {
+  async #checkRole(session: PostgresSession): Promise<void> {
     const { rows } = await session.query<{ is_standby: boolean; is_read_only: boolean }>(describeServer);
     const { onlyReads } = this.#options;
     if (rows[0]!.is_standby) {
@@ -261,7 +261,7 @@ export class PrimaryConnection {
    * Ends the transactions of this cluster that no client waits for any more. PostgreSQL does not notice a closed connection
    * while it waits for a lock or a standby, or a dead link at all, so they would hold their locks and connection slots.
    */
-  async #terminateStuck(session: Session, { comment }: Login): Promise<void> {
+  async #terminateStuck(session: PostgresSession, { comment }: Login): Promise<void> {
     const { timeoutMs, logger } = this.#options;
     const fields = { "shared-log": this.displayName };
     try {

@@ -24,7 +24,7 @@ export interface Result<Row> {
   readonly count: number;
 }
 
-export class Session {
+export class PostgresSession {
   readonly #socket: Socket;
   readonly #client: pg.Client;
   readonly #comment: string;

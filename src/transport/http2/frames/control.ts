@@ -1,6 +1,6 @@
 /** Handlers of the small control frames: PING, GOAWAY, PRIORITY, RST_STREAM and WINDOW_UPDATE. */
 
-import { ConnectionError, ErrorCode, flagAck, maxWindow, readUint32, StreamError } from "../protocol.ts";
+import { ErrorCode, flagAck, Http2ConnectionError, maxWindow, readUint32, StreamError } from "../protocol.ts";
 import type { FrameConnection } from "./frame-connection.ts";
 
 /** Handles a PING frame (RFC 9113, 6.7). */
@@ -12,8 +12,8 @@ export function onPing(
   start: number,
   end: number,
 ): void {
-  if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "PING on a stream");
-  if (end - start !== 8) throw new ConnectionError(ErrorCode.frameSizeError, "invalid PING length");
+  if (streamId !== 0) throw new Http2ConnectionError(ErrorCode.protocolError, "PING on a stream");
+  if (end - start !== 8) throw new Http2ConnectionError(ErrorCode.frameSizeError, "invalid PING length");
   if (flags & flagAck) {
     connection.onPingAck(bytes, start);
     return;
@@ -35,8 +35,8 @@ export function onGoaway(
   start: number,
   end: number,
 ): void {
-  if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "GOAWAY on a stream");
-  if (end - start < 8) throw new ConnectionError(ErrorCode.frameSizeError, "invalid GOAWAY length");
+  if (streamId !== 0) throw new Http2ConnectionError(ErrorCode.protocolError, "GOAWAY on a stream");
+  if (end - start < 8) throw new Http2ConnectionError(ErrorCode.frameSizeError, "invalid GOAWAY length");
 }
 
 /** Validates a PRIORITY frame (RFC 9113, 6.3), which is deprecated and otherwise ignored. */
@@ -48,7 +48,7 @@ export function onPriority(
   start: number,
   end: number,
 ): void {
-  if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "PRIORITY on stream 0");
+  if (streamId === 0) throw new Http2ConnectionError(ErrorCode.protocolError, "PRIORITY on stream 0");
   if (end - start !== 5) throw new StreamError(streamId, ErrorCode.frameSizeError, "invalid PRIORITY length");
   if ((readUint32(bytes, start) & 0x7fffffff) === streamId) {
     throw new StreamError(streamId, ErrorCode.protocolError, "stream depends on itself");
@@ -64,8 +64,9 @@ export function onRstStream(
   start: number,
   end: number,
 ): void {
-  if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "RST_STREAM on stream 0");
-  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "invalid RST_STREAM length");
+  if (streamId === 0) throw new Http2ConnectionError(ErrorCode.protocolError, "RST_STREAM on stream 0");
+  if (end - start !== 4)
+    throw new Http2ConnectionError(ErrorCode.frameSizeError, "invalid RST_STREAM length");
   const stream = connection.streams.get(streamId);
   if (stream === undefined) {
     connection.checkNotIdle(streamId, "RST_STREAM");
@@ -84,13 +85,14 @@ export function onWindowUpdate(
   start: number,
   end: number,
 ): void {
-  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "invalid WINDOW_UPDATE length");
+  if (end - start !== 4)
+    throw new Http2ConnectionError(ErrorCode.frameSizeError, "invalid WINDOW_UPDATE length");
   const increment = readUint32(bytes, start) & 0x7fffffff;
   if (streamId === 0) {
-    if (increment === 0) throw new ConnectionError(ErrorCode.protocolError, "WINDOW_UPDATE of 0");
+    if (increment === 0) throw new Http2ConnectionError(ErrorCode.protocolError, "WINDOW_UPDATE of 0");
     connection.sending.window += increment;
     if (connection.sending.window > maxWindow) {
-      throw new ConnectionError(ErrorCode.flowControlError, "connection window too large");
+      throw new Http2ConnectionError(ErrorCode.flowControlError, "connection window too large");
     }
     if (connection.sending.canPump) connection.requestFlush();
     return;

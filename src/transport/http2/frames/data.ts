@@ -1,4 +1,4 @@
-import { ConnectionError, ErrorCode, flagEndStream, flagPadded, StreamError } from "../protocol.ts";
+import { ErrorCode, flagEndStream, flagPadded, Http2ConnectionError, StreamError } from "../protocol.ts";
 import type { FrameConnection } from "./frame-connection.ts";
 
 /** Handles a DATA frame (RFC 9113, 6.1). */
@@ -10,13 +10,13 @@ export function onData(
   start: number,
   end: number,
 ): void {
-  if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "DATA on stream 0");
+  if (streamId === 0) throw new Http2ConnectionError(ErrorCode.protocolError, "DATA on stream 0");
   const frameBytes = end - start;
   connection.receiving.onData(frameBytes);
   if (flags & flagPadded) {
     const padding = start < end ? bytes[start]! + 1 : 1;
     if (padding > frameBytes)
-      throw new ConnectionError(ErrorCode.protocolError, "padding longer than its frame");
+      throw new Http2ConnectionError(ErrorCode.protocolError, "padding longer than its frame");
     start++;
     end -= padding - 1;
   }

@@ -1,5 +1,4 @@
 import {
-  ConnectionError,
   ErrorCode,
   frameContinuation,
   frameData,
@@ -11,6 +10,7 @@ import {
   frameRstStream,
   frameSettings,
   frameWindowUpdate,
+  Http2ConnectionError,
 } from "../protocol.ts";
 import { onGoaway, onPing, onPriority, onRstStream, onWindowUpdate } from "./control.ts";
 import { onData } from "./data.ts";
@@ -29,7 +29,7 @@ export function dispatchFrame(
   end: number,
 ): void {
   if (connection.assembly !== undefined && type !== frameContinuation) {
-    throw new ConnectionError(ErrorCode.protocolError, "unexpected frame inside a header block");
+    throw new Http2ConnectionError(ErrorCode.protocolError, "unexpected frame inside a header block");
   }
   if (!connection.input.preface.isDone) connection.input.preface.onFirstFrame(type, flags);
   switch (type) {
@@ -46,7 +46,7 @@ export function dispatchFrame(
       onRstStream(connection, flags, streamId, bytes, start, end);
       return;
     case framePushPromise:
-      throw new ConnectionError(ErrorCode.protocolError, "PUSH_PROMISE from a client");
+      throw new Http2ConnectionError(ErrorCode.protocolError, "PUSH_PROMISE from a client");
     case frameGoaway:
       onGoaway(connection, flags, streamId, bytes, start, end);
       return;

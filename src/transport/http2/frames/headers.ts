@@ -1,12 +1,12 @@
 import type { HeaderList } from "../../hpack/decoder.ts";
 import { HpackError } from "../../hpack/huffman.ts";
 import {
-  ConnectionError,
   ErrorCode,
   flagEndHeaders,
   flagEndStream,
   flagPadded,
   flagPriority,
+  Http2ConnectionError,
   readUint32,
   StreamError,
 } from "../protocol.ts";
@@ -25,7 +25,7 @@ export function onHeaders(
   start: number,
   end: number,
 ): void {
-  if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "HEADERS on stream 0");
+  if (streamId === 0) throw new Http2ConnectionError(ErrorCode.protocolError, "HEADERS on stream 0");
   if (flags & flagPadded) {
     const padding = start < end ? bytes[start]! : 1;
     start++;
@@ -36,7 +36,7 @@ export function onHeaders(
     if (end - start >= 5) dependsOnItself = (readUint32(bytes, start) & 0x7fffffff) === streamId;
     start += 5;
   }
-  if (start > end) throw new ConnectionError(ErrorCode.protocolError, "padding longer than its frame");
+  if (start > end) throw new Http2ConnectionError(ErrorCode.protocolError, "padding longer than its frame");
   const isEnd = (flags & flagEndStream) !== 0;
   if (flags & flagEndHeaders) {
     onBlock(connection, streamId, isEnd, dependsOnItself, bytes, start, end);
@@ -59,14 +59,14 @@ export function onContinuation(
 ): void {
   const { assembly, limits } = connection;
   if (assembly === undefined || assembly.streamId !== streamId) {
-    throw new ConnectionError(ErrorCode.protocolError, "CONTINUATION without HEADERS");
+    throw new Http2ConnectionError(ErrorCode.protocolError, "CONTINUATION without HEADERS");
   }
   connection.guard.onControlFrame(controlFramesPerContinuation);
   if (++assembly.frames > limits.maxContinuations) {
-    throw new ConnectionError(ErrorCode.enhanceYourCalm, "too many CONTINUATION frames");
+    throw new Http2ConnectionError(ErrorCode.enhanceYourCalm, "too many CONTINUATION frames");
   }
   if (assembly.block.length + end - start > limits.maxHeaderBlockBytes) {
-    throw new ConnectionError(ErrorCode.enhanceYourCalm, "header block too large");
+    throw new Http2ConnectionError(ErrorCode.enhanceYourCalm, "header block too large");
   }
   assembly.block = Buffer.concat([assembly.block, bytes.subarray(start, end)]);
   if (!(flags & flagEndHeaders)) return;
@@ -145,7 +145,7 @@ function decode(connection: FrameConnection, block: Buffer, start: number, end: 
     return list;
   } catch (cause) {
     if (!(cause instanceof HpackError)) throw cause;
-    throw new ConnectionError(ErrorCode.compressionError, cause.message);
+    throw new Http2ConnectionError(ErrorCode.compressionError, cause.message);
   }
 }
 

@@ -1,8 +1,8 @@
 import {
-  ConnectionError,
   defaultMaxFrameBytes,
   ErrorCode,
   flagAck,
+  Http2ConnectionError,
   largestMaxFrameBytes,
   maxWindow,
   readUint32,
@@ -22,14 +22,15 @@ export function onSettings(
   start: number,
   end: number,
 ): void {
-  if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "SETTINGS on a stream");
+  if (streamId !== 0) throw new Http2ConnectionError(ErrorCode.protocolError, "SETTINGS on a stream");
   if (flags & flagAck) {
     if (end !== start)
-      throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS acknowledgement with a payload");
+      throw new Http2ConnectionError(ErrorCode.frameSizeError, "SETTINGS acknowledgement with a payload");
     connection.receiving.onSettingsAck();
     return;
   }
-  if ((end - start) % 6 !== 0) throw new ConnectionError(ErrorCode.frameSizeError, "invalid SETTINGS length");
+  if ((end - start) % 6 !== 0)
+    throw new Http2ConnectionError(ErrorCode.frameSizeError, "invalid SETTINGS length");
   // Apply only the last initial window size. A frame can hold thousands, and each would update every open
   // stream.
   let initialWindow = connection.peerInitialWindow;
@@ -50,12 +51,13 @@ function apply(connection: FrameConnection, id: number, value: number): void {
       connection.onPeerHeaderTable(value);
       return;
     case settingEnablePush:
-      if (value > 1) throw new ConnectionError(ErrorCode.protocolError, "ENABLE_PUSH is neither 0 nor 1");
+      if (value > 1)
+        throw new Http2ConnectionError(ErrorCode.protocolError, "ENABLE_PUSH is neither 0 nor 1");
       return;
     case settingMaxFrameSize:
       // The server never sends frames larger than the default maximum, so the value is only validated.
       if (value < defaultMaxFrameBytes || value > largestMaxFrameBytes) {
-        throw new ConnectionError(ErrorCode.protocolError, "MAX_FRAME_SIZE out of range");
+        throw new Http2ConnectionError(ErrorCode.protocolError, "MAX_FRAME_SIZE out of range");
       }
       return;
     default:
@@ -65,7 +67,7 @@ function apply(connection: FrameConnection, id: number, value: number): void {
 
 function checkedWindow(value: number): number {
   if (value <= maxWindow) return value;
-  throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE too large");
+  throw new Http2ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE too large");
 }
 
 /** Number of stream windows that can be adjusted for the cost of handling one frame. */
@@ -80,7 +82,10 @@ function setInitialWindow(connection: FrameConnection, value: number): void {
   for (const stream of connection.streams.values()) {
     stream.sendWindow += change;
     if (stream.sendWindow > maxWindow) {
-      throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE makes a window too large");
+      throw new Http2ConnectionError(
+        ErrorCode.flowControlError,
+        "INITIAL_WINDOW_SIZE makes a window too large",
+      );
     }
     connection.schedule(stream);
   }

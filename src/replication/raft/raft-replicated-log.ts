@@ -24,11 +24,11 @@ import {
   type TailOptions,
 } from "../log.ts";
 import { PeerSet } from "../peer-set.ts";
-import { Admission, MembershipReconciler } from "./auto/membership.ts";
+import { LearnerAdmission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
 import { Departure } from "./departure.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
-import { Leadership } from "./leadership.ts";
+import { RaftLeadership } from "./leadership.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { MemberChanges } from "./member-changes.ts";
@@ -40,7 +40,7 @@ import { SnapshotSender } from "./send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
-export interface RaftLogOptions extends RaftEnvironment {
+export interface RaftReplicatedLogOptions extends RaftEnvironment {
   readonly node: RawNode;
   readonly wal: Wal;
   readonly peers: RaftPeers;
@@ -48,18 +48,18 @@ export interface RaftLogOptions extends RaftEnvironment {
   readonly remotes: readonly Member[];
 }
 
-export class RaftLog implements ReplicatedLog, EntrySource {
+export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly name = "raft";
   readonly reconfiguration: MemberChanges;
   /** Admits joining members. Undefined unless this member runs with `--initial-cluster-state auto`. */
-  readonly admission: Admission | undefined;
+  readonly admission: LearnerAdmission | undefined;
   readonly snapshotSpace: SnapshotSpace;
-  readonly #options: RaftLogOptions;
+  readonly #options: RaftReplicatedLogOptions;
   readonly #machine: StateMachine;
   readonly #listener: LogListener;
   readonly #cluster: Cluster;
   readonly #loop: RaftLoop;
-  readonly #leadership: Leadership;
+  readonly #leadership: RaftLeadership;
   readonly #leaderCalls: LeaderCalls;
   readonly #reads: LinearizableReads;
   readonly #sender: SnapshotSender;
@@ -76,7 +76,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   #isStopped = false;
   #isRemoved = false;
 
-  constructor(options: RaftLogOptions, machine: StateMachine, listener: LogListener) {
+  constructor(options: RaftReplicatedLogOptions, machine: StateMachine, listener: LogListener) {
     const { node, settings, clock, peers } = options;
     const { cluster } = machine;
     const timeoutMs = electionTimeoutMs(settings);
@@ -85,7 +85,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     this.#machine = machine;
     this.#listener = listener;
     this.#cluster = cluster;
-    this.#leadership = new Leadership(shared);
+    this.#leadership = new RaftLeadership(shared);
     this.#leaderCalls = new LeaderCalls({ cluster, clock, log: node, timeoutMs: requestTimeoutMs(settings) });
     const loop = this.#createLoop();
     this.#loop = loop;
@@ -127,7 +127,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       changes: this.reconfiguration,
       log: this,
     };
-    this.admission = auto && new Admission({ ...auto, leaderCalls });
+    this.admission = auto && new LearnerAdmission({ ...auto, leaderCalls });
     this.#reconciler = auto && new MembershipReconciler(auto);
     options.diskSpace.subscribe({
       onFull: () => void this.#transfer.onDiskFull(timeoutMs),
