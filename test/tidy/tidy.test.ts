@@ -7,10 +7,10 @@ import { repository } from "../support/paths.ts";
 import { suites } from "../support/suites.ts";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
-import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
+import { dirCycles, fileCycles, importsOf, layerViolations, missingExtensions } from "./imports.ts";
 import { layers, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
-import { allSources } from "./sources.ts";
+import { allSources, inSrc, isTest, isTypeScript } from "./sources.ts";
 
 const sources = allSources();
 const none = (problems: readonly string[]): void => assert.equal(problems.join("\n"), "");
@@ -32,6 +32,21 @@ describe("tidy", () => {
 
   it("mentions only existing files in documents", () => none(missingFiles(sources)));
   it("links only to existing pages and headings", () => none(brokenLinks(sources)));
+
+  it("declares the packages that src/ imports as dependencies, and describes them in the architecture page", () => {
+    const imported = sources
+      .filter((source) => inSrc(source) && isTypeScript(source) && !isTest(source))
+      .flatMap(importsOf)
+      .flatMap(({ specifier }) => /^(?:@[\w-]+\/)?[\w-]+(?=\/|$)/.exec(specifier)?.[0] ?? []);
+    const declared = Object.keys(
+      JSON.parse(readFileSync(join(repository, "package.json"), "utf8")).dependencies,
+    );
+    assert.deepEqual(new Set(imported), new Set(declared));
+    const page = readFileSync(join(repository, "docs/internals/architecture.md"), "utf8");
+    const isDescribed = (name: string) =>
+      [name, name.replace(/\/.*/, "/*")].some((text) => page.includes(`\`${text}\``));
+    none(declared.filter((name) => !isDescribed(name)));
+  });
 
   it("runs every suite in .ci/run or in the nightly workflow", () => {
     const textOf = (file: string) => sources.find(({ path }) => path === file)!.text;

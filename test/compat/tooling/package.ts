@@ -20,9 +20,9 @@ export async function checkPackage({ binary, dir, report }: ToolingSuite): Promi
     timeoutMs: 300_000,
   });
   const cwd = join(dir, "project");
-  const { devDependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
+  const { dependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
   const pinned = ["@bufbuild/protobuf", "@connectrpc/connect", "@connectrpc/connect-web"].map(
-    (name) => `${name}@${devDependencies[name]}`,
+    (name) => `${name}@${dependencies[name]}`,
   );
   await npmProject(cwd, [join(dir, packed.stdout.trim().split("\n").at(-1)!), ...pinned, "grpc-web@2.1.1"]);
   const server = await ServerProcess.ready({ binary, dir: join(dir, "package") });

@@ -41,6 +41,10 @@ const packed = await mustExec(
   },
 );
 const archive = packed.stdout.trim().split("\n").at(-1) ?? "";
+if (options.lint)
+  await mustExec(process.execPath, ["scripts/strip-dependencies.ts", join(dir, archive)], {
+    cwd: repository,
+  });
 writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
 writeFileSync(join(dir, "use.js"), librarySample);
 writeFileSync(join(dir, "typed.ts"), typedSample);

@@ -1,0 +1,23 @@
+# The Go modules in test/tools are left out: they pin the versions of etcd and other tools that the suites compare with.
+version: 2
+updates:
+  - package-ecosystem: npm
+    directory: /
+    schedule:
+      interval: monthly
+    cooldown:
+      default-days: 7
+    groups:
+      bundled:
+        dependency-type: production
+        update-types: [minor, patch]
+      tools:
+        dependency-type: development
+        update-types: [minor, patch]
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ["*"]
