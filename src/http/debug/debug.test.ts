@@ -53,6 +53,22 @@ describe("/debug", () => {
     );
   });
 
+  it("/pprof/ sends profiles that exceed the budget of connections without an identity", async () => {
+    const text = "x".repeat(48 * 1024 * 1024);
+    const heap = () => new ReadableStream({ start: (out) => [out.enqueue(Buffer.from(text)), out.close()] });
+    const large = await startTestApp({
+      profiles: async () => ({ cpu: async () => text, heap, commandLine: () => [] }),
+    });
+    try {
+      for (const name of ["heap", "profile"]) {
+        const response = await fetch(`${large.url}/debug/pprof/${name}`);
+        assert.equal((await response.arrayBuffer()).byteLength, text.length);
+      }
+    } finally {
+      await large.stop();
+    }
+  });
+
   it("/pprof/ lists the supported profiles and explains the unsupported ones", async () => {
     assert.match(await (await get("/debug/pprof/")).text(), /href="profile\?seconds=30"/);
     assert.equal(await (await get("/debug/pprof/cmdline")).text(), "etcd\0--name=a");

@@ -16,6 +16,7 @@ const prefix = "/debug/pprof";
 /** Go's default. */
 const defaultSeconds = 30;
 const secondsMax = 600;
+const pieceBytes = 64 * 1024;
 
 /** Go profiles that have no equivalent here, with the reason. */
 const unsupportedProfiles: Readonly<Record<string, string>> = {
@@ -34,7 +35,7 @@ export function addPprof(app: Hono, load: () => Promise<Profiles>): void {
   app.get(`${prefix}/profile`, async (context) => profile(context, await load()));
   app.get(`${prefix}/heap`, async (context) => {
     const headers = downloadHeaders("etclite.heapsnapshot");
-    return context.body((await load()).heap(), 200, headers);
+    return context.body(inPieces((await load()).heap()), 200, headers);
   });
   app.get(`${prefix}/cmdline`, async (context) => {
     const args = (await load()).commandLine();
@@ -53,11 +54,22 @@ async function profile(context: Context, profiles: Profiles): Promise<Response> 
   }
   try {
     const text = await profiles.cpu(seconds * 1000, context.req.raw.signal);
-    return context.body(text, 200, downloadHeaders("etclite.cpuprofile"));
+    return context.body(inPieces(new Response(text).body!), 200, downloadHeaders("etclite.cpuprofile"));
   } catch (error) {
     return context.text(`${(error as Error).message}\n`, 500);
   }
 }
+
+/** A connection is charged for a whole chunk as soon as it is written, and a profile can exceed the connection's share. */
+const inPieces = (body: ReadableStream<Uint8Array>) =>
+  body.pipeThrough(
+    new TransformStream<Uint8Array, Uint8Array>({
+      transform(chunk, out) {
+        for (let at = 0; at < chunk.length; at += pieceBytes)
+          out.enqueue(chunk.subarray(at, at + pieceBytes));
+      },
+    }),
+  );
 
 const downloadHeaders = (name: string) => ({
   "Content-Type": "application/json",
