@@ -4,7 +4,7 @@
  * `npm run release`.
  *
  * The main entry point is src/cmd/main.ts. Each worker, identified by its import of `parentPort` or `leanParentPort`, is an
- * additional entry point, which `runtime/start-worker.ts` locates by its path in src/.
+ * additional entry point, which `lib/runtime/start-worker.ts` locates by its path in src/.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 /** Compares the servers on application workloads, and etclite's client protocols with each other. */
-import { table } from "../test/support/table.ts";
+import { table } from "../test/framework/table.ts";
 import { type Context, orderForRound, type Shape, type Subject } from "./context.ts";
 import { type Measurement, measure, shapes } from "./deployment.ts";
 import { format, type Metric, type Results } from "./results.ts";

@@ -1,7 +1,7 @@
 /** One measurement of client.ts: `URL get|put CONCURRENCY SECONDS [ETCD3_DIR]`. Prints a `LoadResult` as JSON. */
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { connect } from "../src/library/client.ts";
+import { connect } from "../src/embed/npm/client.ts";
 
 export interface LoadResult {
   readonly perSecond: number;

@@ -4,13 +4,13 @@
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { mustExec } from "../test/support/exec.ts";
-import { repository, toolsDir } from "../test/support/paths.ts";
-import { fetchBinary, node } from "../test/support/runtimes.ts";
-import { commonOptions, scratchDir, serverBinary } from "../test/support/scratch.ts";
-import { ServerProcess } from "../test/support/server-process.ts";
-import { type Cell, printTable } from "../test/support/table.ts";
-import { prepareOnce } from "../test/support/tools.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { repository, toolsDir } from "../test/framework/paths.ts";
+import { fetchBinary, node } from "../test/framework/runtimes.ts";
+import { commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
+import { ServerProcess } from "../test/framework/server-process.ts";
+import { type Cell, printTable } from "../test/framework/table.ts";
+import { prepareOnce } from "../test/framework/tools.ts";
 import type { LoadResult } from "./client-load.ts";
 
 const { values: options } = parseArgs({

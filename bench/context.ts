@@ -1,7 +1,7 @@
 /** Settings and helpers shared by all workloads. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { ServerProcess } from "../test/support/server-process.ts";
+import { ServerProcess } from "../test/framework/server-process.ts";
 import type { Results, SubjectName } from "./results.ts";
 
 export interface Subject {

@@ -2,10 +2,10 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestCa } from "../src/transport/testing/test-ca.ts";
-import { Cluster } from "../test/support/cluster/cluster.ts";
-import { PeerNetwork } from "../test/support/cluster/peer-network.ts";
-import { exec } from "../test/support/exec.ts";
-import { buildGoBinary } from "../test/support/tools.ts";
+import { Cluster } from "../test/framework/cluster/cluster.ts";
+import { PeerNetwork } from "../test/framework/cluster/peer-network.ts";
+import { exec } from "../test/framework/exec.ts";
+import { buildGoBinary } from "../test/framework/tools.ts";
 import type { Context, Shape, Subject } from "./context.ts";
 
 /** The deployments, by the names that `--shapes` accepts. */

@@ -1,7 +1,7 @@
 /** Runs h2load, which repeatedly sends the same gRPC request over HTTP/2, and parses its report. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../test/support/exec.ts";
+import { mustExec } from "../test/framework/exec.ts";
 
 export interface H2loadOptions {
   readonly url: string;

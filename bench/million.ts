@@ -4,9 +4,9 @@
  */
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../test/support/exec.ts";
-import { ServerProcess } from "../test/support/server-process.ts";
-import { buildGoBinary } from "../test/support/tools.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { ServerProcess } from "../test/framework/server-process.ts";
+import { buildGoBinary } from "../test/framework/tools.ts";
 import { type Context, mebibytes, type Subject, sleep, withServer } from "./context.ts";
 import { reads } from "./reads.ts";
 import type { Metric } from "./results.ts";

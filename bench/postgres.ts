@@ -1,6 +1,6 @@
 /** A temporary PostgreSQL server with default durability, on the disk to be measured. */
 import { dirname } from "node:path";
-import { PostgresServer } from "../test/support/postgres.ts";
+import { PostgresServer } from "../test/framework/postgres.ts";
 import type { Context } from "./context.ts";
 
 /** @throws Error that names the package to install if PostgreSQL is missing. */

@@ -2,8 +2,8 @@
  * Measures ranges and counts on a large store under concurrent writes, RangeStream, and Kubernetes-style
  * creates.
  */
-import { mustExec } from "../test/support/exec.ts";
-import type { ServerProcess } from "../test/support/server-process.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import type { ServerProcess } from "../test/framework/server-process.ts";
 import type { Context, Subject } from "./context.ts";
 
 interface ReadsResult {

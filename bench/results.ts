@@ -1,5 +1,5 @@
 /** Collects samples by metric and subject. The reported value of a metric is the median of its samples. */
-import { type Cell, table } from "../test/support/table.ts";
+import { type Cell, table } from "../test/framework/table.ts";
 
 /** kine implements a subset of the etcd API on top of a SQL database. */
 export const kineSubjects = ["kine on SQLite", "kine on PostgreSQL"] as const;

@@ -1,11 +1,11 @@
 /** Measures `--shared-log`: against kine on the same PostgreSQL server, and against etclite on its own WAL. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../test/support/exec.ts";
-import { httpGet, postJson } from "../test/support/http.ts";
-import type { PostgresServer } from "../test/support/postgres.ts";
-import { ServerProcess } from "../test/support/server-process.ts";
-import { buildGoBinary, tool } from "../test/support/tools.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { httpGet, postJson } from "../test/framework/http.ts";
+import type { PostgresServer } from "../test/framework/postgres.ts";
+import { ServerProcess } from "../test/framework/server-process.ts";
+import { buildGoBinary, tool } from "../test/framework/tools.ts";
 import { type Context, mebibytes, sleep, withServer } from "./context.ts";
 import { type KubernetesResult, withKine } from "./kine.ts";
 import type { Percentiles } from "./million.ts";

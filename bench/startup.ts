@@ -1,7 +1,7 @@
 /** Measures the startup time and the idle resource use of an empty server. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { ServerProcess } from "../test/support/server-process.ts";
+import { ServerProcess } from "../test/framework/server-process.ts";
 import { type Context, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
 
 const startEmpty = { title: "startup until healthy, empty", unit: "ms", goal: { max: 150 } };

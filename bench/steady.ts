@@ -2,8 +2,8 @@
  * Measures latency under sustained load: puts and gets at half of etcd's peak throughput on this host, for
  * several minutes, while all keys are watched and the history is compacted every ten seconds.
  */
-import { mustExec } from "../test/support/exec.ts";
-import { buildGoBinary } from "../test/support/tools.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { buildGoBinary } from "../test/framework/tools.ts";
 import { quantile } from "./cluster/paced-puts.ts";
 import { type Context, type Subject, withServer } from "./context.ts";
 import type { Percentiles } from "./million.ts";

@@ -3,9 +3,9 @@
  * concurrent requests per connection.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { PutRequestSchema, RangeRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
-import { postJson } from "../test/support/http.ts";
-import type { ServerProcess } from "../test/support/server-process.ts";
+import { PutRequestSchema, RangeRequestSchema } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { postJson } from "../test/framework/http.ts";
+import type { ServerProcess } from "../test/framework/server-process.ts";
 import { type Context, orderForRound, type Subject, withServer } from "./context.ts";
 import { h2load } from "./h2load.ts";
 import type { Metric } from "./results.ts";

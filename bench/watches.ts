@@ -2,12 +2,12 @@
  * Measures watch fan-out and event latency with etcd's benchmark tool, and the memory used by idle watches.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { WatchRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
+import { WatchRequestSchema } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { grpcMessage, RawClient } from "../src/transport/testing/raw-client.ts";
-import { mustExec } from "../test/support/exec.ts";
-import { httpGet } from "../test/support/http.ts";
-import type { ServerProcess } from "../test/support/server-process.ts";
-import { tool } from "../test/support/tools.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { httpGet } from "../test/framework/http.ts";
+import type { ServerProcess } from "../test/framework/server-process.ts";
+import { tool } from "../test/framework/tools.ts";
 import { type Context, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
 import type { Metric } from "./results.ts";
 

@@ -4,7 +4,7 @@ version: v2
 clean: true
 plugins:
   - local: node_modules/.bin/protoc-gen-es
-    out: src/gen
+    out: src/codec/gen
     opt:
       - target=ts
       - import_extension=ts

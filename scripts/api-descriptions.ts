@@ -1,6 +1,6 @@
 /**
- * Generates the descriptions of the API, comments included: src/gen/descriptors.ts for gRPC server
- * reflection, and src/gen/openapi.json for the JSON gateway. This is a step of `npm run gen`; a test fails when the
+ * Generates the descriptions of the API, comments included: src/codec/gen/descriptors.ts for gRPC server
+ * reflection, and src/codec/gen/openapi.json for the JSON gateway. This is a step of `npm run gen`; a test fails when the
  * output is out of date.
  */
 import { execFileSync } from "node:child_process";
@@ -44,8 +44,8 @@ export function apiDescriptionFiles(): Map<string, string> {
   }
   const registry = createFileRegistry(set);
   return new Map([
-    ["src/gen/descriptors.ts", descriptorsText([...registry.files])],
-    ["src/gen/openapi.json", `${JSON.stringify(openApiDocument(registry), undefined, 2)}\n`],
+    ["src/codec/gen/descriptors.ts", descriptorsText([...registry.files])],
+    ["src/codec/gen/openapi.json", `${JSON.stringify(openApiDocument(registry), undefined, 2)}\n`],
   ]);
 }
 

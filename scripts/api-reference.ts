@@ -39,7 +39,7 @@ const introduction = `# API reference
 
 const dir = join(root, ".scratch", "api-reference");
 mkdirSync(dir, { recursive: true });
-const library = "../../dist/npm/types/src/library";
+const library = "../../dist/npm/types/src/embed/npm";
 writeFileSync(
   join(dir, "api.d.ts"),
   `export * from "${library}/index.js";\nexport * from "${library}/client.js";\n`,

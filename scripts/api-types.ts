@@ -1,6 +1,6 @@
 /**
  * Generates what the product needs to know about the API without `@bufbuild/protobuf`: the methods and enums
- * (src/gen/services.ts), and the messages' types as plain objects with their .proto field names (src/gen/plain.ts).
+ * (src/codec/gen/services.ts), and the messages' types as plain objects with their .proto field names (src/codec/gen/plain.ts).
  * Only the compiler reads the second file, so Git ignores it, and the npm scripts run this first.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -51,8 +51,8 @@ function apiTypeFiles(): Map<string, string> {
   ];
   const plain = [...messages.map(messageText), `export interface PlainMessages {\n${byName}}\n`];
   return new Map([
-    ["src/gen/services.ts", [header, ...values].join("\n")],
-    ["src/gen/plain.ts", [header, ...plain].join("\n")],
+    ["src/codec/gen/services.ts", [header, ...values].join("\n")],
+    ["src/codec/gen/plain.ts", [header, ...plain].join("\n")],
   ]);
 }
 

@@ -8,7 +8,7 @@ import {
   type Registry,
   ScalarType,
 } from "@bufbuild/protobuf";
-import { gatewayPaths } from "../src/http/json/paths.ts";
+import { gatewayPaths } from "../src/api/http/json/paths.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 

@@ -6,7 +6,7 @@
 import { spawnSync } from "node:child_process";
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { protoFiles } from "../src/gen/descriptors.ts";
+import { protoFiles } from "../src/codec/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
@@ -43,9 +43,12 @@ async function writeEntryPoints(dir: string): Promise<void> {
   writeFileSync(join(types, "package.json"), '{ "type": "commonjs" }\n');
   for (const name of ["index", "client", "methods"]) {
     for (const extension of ["d.ts", "d.cts"])
-      writeFileSync(join(dir, `${name}.${extension}`), `export * from "../types/src/library/${name}.js";\n`);
+      writeFileSync(
+        join(dir, `${name}.${extension}`),
+        `export * from "../types/src/embed/npm/${name}.js";\n`,
+      );
   }
-  const sources = ["src/library/client.ts", "src/library/methods.ts", "src/runtime/node-version.ts"];
+  const sources = ["src/embed/npm/client.ts", "src/embed/npm/methods.ts", "src/lib/runtime/node-version.ts"];
   const flags = ["--target=node", "--format=cjs", "--minify-syntax", "--entry-naming=[name].cjs"];
   run(process.execPath, "build", ...flags, `--outdir=${dir}`, ...sources);
   // Node versions without the module-sync condition cannot link the server, so these check the version before loading it.
@@ -62,9 +65,9 @@ async function writeEntryPoints(dir: string): Promise<void> {
 }
 
 rmSync(out, { recursive: true, force: true });
-run(join(root, "node_modules", ".bin", "tsc"), "-p", "src/library/tsconfig.package.json");
+run(join(root, "node_modules", ".bin", "tsc"), "-p", "src/embed/npm/tsconfig.package.json");
 const types = join(out, "types");
-keepReachable(types, ["src/library/index.d.ts", "src/library/client.d.ts", "src/library/methods.d.ts"]);
+keepReachable(types, ["src/embed/npm/index.d.ts", "src/embed/npm/client.d.ts", "src/embed/npm/methods.d.ts"]);
 const metafile = join(out, "meta.json");
 const sha = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
 run(
@@ -75,7 +78,7 @@ run(
   "--root=src",
   `--outdir=${out}`,
   `--metafile=${metafile}`,
-  // Workers are located by their path in src/, relative to a sibling directory; see runtime/start-worker.ts.
+  // Workers are located by their path in src/, relative to a sibling directory; see lib/runtime/start-worker.ts.
   "--chunk-naming=chunks/[name]-[hash].js",
   // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
@@ -84,12 +87,12 @@ run(
   ...withoutAddOns,
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
   "src/cmd/main.ts",
-  "src/library/index.ts",
-  "src/library/client.ts",
-  "src/library/methods.ts",
-  "src/backend/sqlite/worker.ts",
+  "src/embed/npm/index.ts",
+  "src/embed/npm/client.ts",
+  "src/embed/npm/methods.ts",
+  "src/storage/backend/sqlite/worker.ts",
   "src/backup/sorted-names-worker.ts",
-  "src/runtime/password-worker.ts",
+  "src/lib/runtime/password-worker.ts",
 );
 removeCreateRequire(join(out, "chunks"));
 await writeEntryPoints(join(out, "library"));
@@ -97,7 +100,7 @@ await writeEntryPoints(join(out, "library"));
 const metafiles = [metafile];
 for (const name of ["client", "methods"]) {
   const outfile = join(out, "library", `${name}-browser.js`);
-  const entry = name === "client" ? "src/library/client-browser.ts" : "src/library/methods.ts";
+  const entry = name === "client" ? "src/embed/npm/client-browser.ts" : "src/embed/npm/methods.ts";
   const flags = ["--target=browser", "--minify", `--outfile=${outfile}`, `--metafile=${outfile}.json`];
   run(process.execPath, "build", ...flags, entry);
   metafiles.push(`${outfile}.json`);
@@ -120,4 +123,4 @@ run(
   `--template=${JSON.stringify({ version: "v2", plugins: [plugin] })}`,
   ...protoFiles.map(({ name }) => `--path=proto/${name}`),
 );
-copyFileSync(join(root, "src", "gen", "openapi.json"), join(out, "openapi.json"));
+copyFileSync(join(root, "src", "codec", "gen", "openapi.json"), join(out, "openapi.json"));

@@ -3,7 +3,7 @@
  * this directory.
  */
 import { pathToFileURL } from "node:url";
-import { suites } from "./support/suites.ts";
+import { suites } from "./framework/suites.ts";
 
 // Remove the name from argv; the suite parses the remaining options.
 const [name = ""] = process.argv.splice(2, 1);

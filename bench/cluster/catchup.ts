@@ -1,10 +1,10 @@
 /** Measures put latency at the leader while a member that missed many puts catches up from a snapshot. */
 
-import type { Cluster } from "../../test/support/cluster/cluster.ts";
-import type { ClusterMember } from "../../test/support/cluster/member.ts";
-import { mustExec } from "../../test/support/exec.ts";
-import { eventually } from "../../test/support/report.ts";
-import { buildGoBinary } from "../../test/support/tools.ts";
+import type { Cluster } from "../../test/framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../test/framework/cluster/member.ts";
+import { mustExec } from "../../test/framework/exec.ts";
+import { eventually } from "../../test/framework/report.ts";
+import { buildGoBinary } from "../../test/framework/tools.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";

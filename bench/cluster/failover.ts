@@ -2,7 +2,7 @@
  * Measures how long writes are unavailable after the leader receives SIGKILL or SIGTERM, under load and with
  * default timeouts.
  */
-import type { Cluster } from "../../test/support/cluster/cluster.ts";
+import type { Cluster } from "../../test/framework/cluster/cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { type PacedPut, PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";

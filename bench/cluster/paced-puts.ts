@@ -4,8 +4,8 @@
  * call.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import { GrpcClient, type GrpcError } from "../../test/support/grpc-client.ts";
+import { PutRequestSchema } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { GrpcClient, type GrpcError } from "../../test/framework/grpc-client.ts";
 
 export interface PacedPut {
   /** The scheduled start time, on the `performance.now()` clock. */

@@ -1,8 +1,8 @@
 /** Measures the put throughput of a three-member cluster, using all endpoints concurrently. */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { Cluster } from "../../test/support/cluster/cluster.ts";
-import { TestClient } from "../../test/support/test-client.ts";
+import { PutRequestSchema } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { Cluster } from "../../test/framework/cluster/cluster.ts";
+import { TestClient } from "../../test/framework/test-client.ts";
 import { type Context, orderForRound, type Subject } from "../context.ts";
 import { h2loadFor } from "../h2load.ts";
 import { verifyConsistency } from "./catchup.ts";

@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../test/support/cluster/cluster.ts";
-import type { Settings } from "../../test/support/cluster/member.ts";
+import { Cluster } from "../../test/framework/cluster/cluster.ts";
+import type { Settings } from "../../test/framework/cluster/member.ts";
 import type { Context, Subject } from "../context.ts";
 
 /**

@@ -3,7 +3,7 @@ import { chmod, mkdtemp, readdir, rm, stat, utimes, writeFile } from "node:fs/pr
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../runtime/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
 import { DirectoryTarget } from "./directory-target.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";

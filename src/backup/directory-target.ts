@@ -2,10 +2,10 @@
 import { statSync } from "node:fs";
 import { access, chmod, chown, constants, link, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { nodeDisk } from "../runtime/disk.ts";
-import { exists } from "../runtime/exists.ts";
-import { NewFile } from "../runtime/new-file.ts";
-import { randomU64 } from "../runtime/random.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { exists } from "../lib/runtime/exists.ts";
+import { NewFile } from "../lib/runtime/new-file.ts";
+import { randomU64 } from "../lib/runtime/random.ts";
 import { sortedNames } from "./sorted-names.ts";
 import {
   type BackupContent,

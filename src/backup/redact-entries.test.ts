@@ -5,12 +5,12 @@ import { schemaOf } from "../codec/messages.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
-import { kindOf } from "../requests/all-kinds.ts";
-import { authenticate } from "../requests/auth/authenticate.ts";
-import { authUserAdd } from "../requests/auth/user-add.ts";
-import { authUserChangePassword } from "../requests/auth/user-change-password.ts";
-import { put } from "../requests/kv/put.ts";
-import { proposalOf } from "../requests/message-kind.ts";
+import { kindOf } from "../state/requests/all-kinds.ts";
+import { authenticate } from "../state/requests/auth/authenticate.ts";
+import { authUserAdd } from "../state/requests/auth/user-add.ts";
+import { authUserChangePassword } from "../state/requests/auth/user-change-password.ts";
+import { put } from "../state/requests/kv/put.ts";
+import { proposalOf } from "../state/requests/message-kind.ts";
 import { EntriesWriter, readEntriesFile } from "./entries-file.ts";
 
 const header = { id: 7n, username: "root", authRevision: 3 };

@@ -8,7 +8,7 @@ import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { kindOf } from "../requests/all-kinds.ts";
+import { kindOf } from "../state/requests/all-kinds.ts";
 
 export type IsRejected = (index: RaftIndex) => boolean;
 

@@ -1,7 +1,7 @@
 /** The worker of sorted-names.ts. Each pass over the directory selects the next `passNames` names; each page is sent on request. */
 import { closeSync, opendirSync, openSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
-import { openLibc } from "../runtime/libc.ts";
+import { openLibc } from "../lib/runtime/libc.ts";
 import { type NameMessage, type NameQuery, pageNames } from "./sorted-names.ts";
 
 const { dir, prefix, after: startAfter, passNames } = workerData as NameQuery;

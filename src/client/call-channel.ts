@@ -1,5 +1,5 @@
 /** The interface between `RpcClient` and its transports: HTTP/2, gRPC-web and in-process calls. */
-import type { EtcdError } from "../errors/etcd-error.ts";
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
 
 export interface CallOptions {
   /** Request headers. A channel may cache their encoding by the array's identity. */

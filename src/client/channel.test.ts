@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { freePort } from "../../test/support/ports.ts";
+import { freePort } from "../../test/framework/ports.ts";
 
 const script = fileURLToPath(new URL("./testing/waiting-call.ts", import.meta.url));
 

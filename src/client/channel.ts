@@ -6,8 +6,8 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
+import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError, SendLimitError } from "./client-error.ts";

@@ -1,8 +1,8 @@
 /** The error types of client calls. */
 
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import type { ErrorReason } from "../errors/reasons.ts";
-import { errors, goStatusText } from "../errors/table.ts";
+import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../codec/errors/reasons.ts";
+import { errors, goStatusText } from "../codec/errors/table.ts";
 import { toError } from "../lib/caught.ts";
 
 /**

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import { decode, encode } from "../codec/messages.ts";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
 import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { testCertificates } from "../transport/testing/certificates.ts";
 import { TestServer } from "../transport/testing/test-server.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { errors } from "../codec/errors/table.ts";
 import { encode } from "../codec/messages.ts";
-import { errors } from "../errors/table.ts";
 import { type FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";

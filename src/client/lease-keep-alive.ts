@@ -1,7 +1,7 @@
 /** Keeps a lease alive by renewing it every third of its TTL, and detects when it may have expired. */
-import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
-import type { LeaseKeepAliveResponse } from "../gen/plain.ts";
+import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
+import type { LeaseKeepAliveResponse } from "../codec/gen/plain.ts";
 import { ClientError, LeaseLostError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "./rpc-client.ts";

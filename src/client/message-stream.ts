@@ -1,8 +1,8 @@
 /** A streaming call: send requests with `send`, and read responses by iterating. */
 
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
 import { decodeResponse, encode } from "../codec/messages.ts";
 import type { MethodKind, PlainInit } from "../codec/services.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
 import type { OpenCall, StreamListener } from "./call-channel.ts";
 import { clientError } from "./client-error.ts";
 import type { Method } from "./methods/method.ts";

@@ -1,10 +1,10 @@
 /** Calls etcd's gRPC services over any `CallChannel`, with retries, deadlines and renewal of auth tokens. */
 
+import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../codec/errors/reasons.ts";
+import { errors } from "../codec/errors/table.ts";
 import { decodeResponse, encode } from "../codec/messages.ts";
 import type { MethodKind, PlainInit } from "../codec/services.ts";
-import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
-import type { ErrorReason } from "../errors/reasons.ts";
-import { errors } from "../errors/table.ts";
 import { quorumOf } from "../lib/quorum.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
 import { ClientError, ConnectionClosingError, clientError } from "./client-error.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { errors, goStatusText } from "../codec/errors/table.ts";
 import { decode, encode } from "../codec/messages.ts";
-import { errors, goStatusText } from "../errors/table.ts";
 import { withTokenServer } from "./testing/token-server.ts";
 import { WatchMultiplexer } from "./watcher.ts";
 

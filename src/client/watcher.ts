@@ -4,10 +4,16 @@
  * repeated. A watch that the server cancels is not resumed. The stream is open only while it has watches.
  */
 
-import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
-import { parseReason } from "../errors/reasons.ts";
-import { errors } from "../errors/table.ts";
-import type { Event, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse } from "../gen/plain.ts";
+import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
+import { parseReason } from "../codec/errors/reasons.ts";
+import { errors } from "../codec/errors/table.ts";
+import type {
+  Event,
+  ResponseHeader,
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} from "../codec/gen/plain.ts";
 import { ClientError, CompactedError, ConnectionClosingError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";
 import { range as rangeMethod } from "./methods/kv.ts";

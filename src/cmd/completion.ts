@@ -1,14 +1,14 @@
 /** `etclite completion`, and the `__complete` queries that its scripts make. */
 import { options } from "../config/config.ts";
 import type { Option } from "../config/option.ts";
-import { type Command, type CommandOutput, nameOf, runCommand } from "../lib/command-line/command.ts";
-import { complete, type shells } from "../lib/command-line/complete.ts";
-import { checkShell, completionScript } from "../lib/command-line/completion-script.ts";
-import type { Flag } from "../lib/command-line/flags.ts";
 import { logLevels } from "../lib/logger.ts";
-import { proxyFlags } from "../proxy/grpc/settings.ts";
-import { gatewayCommands } from "../proxy/tcp/gateway.ts";
-import { localCommands } from "./local/commands.ts";
+import { localCommands } from "./dev/commands.ts";
+import { type Command, type CommandOutput, nameOf, runCommand } from "./flags/command.ts";
+import { complete, type shells } from "./flags/complete.ts";
+import { checkShell, completionScript } from "./flags/completion-script.ts";
+import type { Flag } from "./flags/flags.ts";
+import { proxyFlags } from "./proxy/grpc/settings.ts";
+import { gatewayCommands } from "./proxy/tcp/gateway.ts";
 
 const completion: Command = {
   use: "completion [bash|zsh|fish|powershell]",

@@ -2,8 +2,8 @@
 
 import { loadProfiles } from "../embed/debug.ts";
 import { registerProcessMetrics } from "../embed/process-metrics.ts";
-import { type CommandOutput, runCommand } from "../lib/command-line/command.ts";
-import { grpcProxyCommands } from "../proxy/grpc/grpc-proxy.ts";
+import { type CommandOutput, runCommand } from "./flags/command.ts";
+import { grpcProxyCommands } from "./proxy/grpc/grpc-proxy.ts";
 
 /** Runs the gRPC proxy and resolves to the exit status. */
 export function runGrpcProxy(args: readonly string[], output: CommandOutput): Promise<number> {

@@ -1,8 +1,8 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
-import { restartWithEngineOptions } from "../runtime/engine-options.ts";
-import { ignoreHarmlessSignals } from "../runtime/harmless-signals.ts";
+import { restartWithEngineOptions } from "../lib/runtime/engine-options.ts";
+import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
 const output = {
@@ -25,19 +25,19 @@ const isLaunched = argv[0] === "etclite";
 async function start(argList: readonly string[]): Promise<number> {
   const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
   if (name === "utl") {
-    const { runUtl } = await import("../utl/main.ts");
+    const { runUtl } = await import("./etcdutl/main.ts");
     return runUtl(args, output);
   }
   if (name === "gateway") {
-    const { gatewayCommands } = await import("../proxy/tcp/gateway.ts");
-    const { runCommand } = await import("../lib/command-line/command.ts");
+    const { gatewayCommands } = await import("./proxy/tcp/gateway.ts");
+    const { runCommand } = await import("./flags/command.ts");
     return runCommand(gatewayCommands, ["gateway", ...args], output, { helpFooter: "" });
   }
   if (name === "ctl") {
-    const { runCtl } = await import("../ctl/main.ts");
-    const { processIo } = await import("../ctl/io.ts");
+    const { runCtl } = await import("./etcdctl/main.ts");
+    const { processIo } = await import("./etcdctl/io.ts");
     const io = processIo();
-    const { rawArguments, lostBytes } = await import("../ctl/raw-arguments.ts");
+    const { rawArguments, lostBytes } = await import("./etcdctl/raw-arguments.ts");
     const ctlArgs = rawArguments(args);
     if (ctlArgs === undefined) {
       io.err(`Error: ${lostBytes}\n`);
@@ -51,7 +51,7 @@ async function start(argList: readonly string[]): Promise<number> {
     return runGrpcProxy(args, output);
   }
   if (name === "run" || name === "dev") {
-    const { runLocal } = await import("./local/commands.ts");
+    const { runLocal } = await import("./dev/commands.ts");
     return runLocal(name, args, output);
   }
   if (args.length === 1 && (args[0] === "--version" || args[0] === "-version")) {

@@ -1,10 +1,10 @@
 /** Top-level help and unknown-command errors of `etclite`. Not used when the binary is invoked as etcd. */
 
-import { processIo } from "../ctl/io.ts";
-import { ctlCommands } from "../ctl/main.ts";
-import { type Command, type CommandOutput, nameOf } from "../lib/command-line/command.ts";
 import { nearMiss } from "../lib/near-miss.ts";
-import { utlCommands } from "../utl/main.ts";
+import { processIo } from "./etcdctl/io.ts";
+import { ctlCommands } from "./etcdctl/main.ts";
+import { utlCommands } from "./etcdutl/main.ts";
+import { type Command, type CommandOutput, nameOf } from "./flags/command.ts";
 
 const commands = {
   run: "Run a command against a temporary server:  etclite run -- npm test",

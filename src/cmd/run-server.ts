@@ -13,9 +13,9 @@ import { loadConfig } from "../config/load.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger } from "../lib/logger.ts";
-import { defaultHost } from "../runtime/default-host.ts";
-import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
-import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
+import { defaultHost } from "../lib/runtime/default-host.ts";
+import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
+import { localZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { banner, consoleUrl } from "./banner.ts";
 import { untilStopped } from "./until-stopped.ts";
 

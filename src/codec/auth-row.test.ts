@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { type Permission_Type, PermissionSchema, RoleSchema, UserSchema } from "../gen/authpb/auth_pb.ts";
 import { decodeRoleRow, decodeUserRow, encodeRoleRow, encodeUserRow } from "./auth-row.ts";
+import { type Permission_Type, PermissionSchema, RoleSchema, UserSchema } from "./gen/authpb/auth_pb.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { MetadataSchema } from "../gen/etcdserverpb/etcdserver_pb.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { MetadataSchema } from "./gen/etcdserverpb/etcdserver_pb.ts";
 import { decodeLogMetadata, encodeLogMetadata } from "./log-metadata.ts";
 
 describe("WAL metadata", () => {

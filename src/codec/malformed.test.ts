@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
-import { InternalRaftRequestSchema } from "../gen/etcdserverpb/raft_internal_pb.ts";
-import * as pb from "../gen/etcdserverpb/rpc_pb.ts";
-import { KeyValueSchema } from "../gen/mvccpb/kv_pb.ts";
-import * as raftpb from "../gen/raftpb/raft_pb.ts";
 import type { Prng } from "../lib/prng.ts";
 import { decodeCompactionRequest } from "./compaction.ts";
 import { decodeDeleteRangeRequest } from "./delete-range.ts";
+import { InternalRaftRequestSchema } from "./gen/etcdserverpb/raft_internal_pb.ts";
+import * as pb from "./gen/etcdserverpb/rpc_pb.ts";
+import { KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
+import * as raftpb from "./gen/raftpb/raft_pb.ts";
 import { decodeKeyValue } from "./key-value.ts";
 import { decodeLeaseCheckpointRequest, decodeLeaseGrantRequest, decodeLeaseId } from "./lease.ts";
 import { DecodeError } from "./protowire-read.ts";

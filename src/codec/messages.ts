@@ -3,10 +3,10 @@
  * .proto file does and import no descriptor, so the library is loaded at the first call rather than at startup.
  */
 import type { DescField, DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { PlainMessages } from "../gen/plain.ts";
 import { finish, type Steps } from "../lib/steps.ts";
 import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
+import type { PlainMessages } from "./gen/plain.ts";
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, isFieldSet, toBinary } from "@bufbuild/protobuf";
-import * as raftpb from "../gen/raftpb/raft_pb.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
+import * as raftpb from "./gen/raftpb/raft_pb.ts";
 import { DecodeError } from "./protowire-read.ts";
 import {
   decodeConfState,

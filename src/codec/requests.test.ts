@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import { InternalRaftRequestSchema } from "../gen/etcdserverpb/raft_internal_pb.ts";
-import * as pb from "../gen/etcdserverpb/rpc_pb.ts";
-import { LeaseSchema } from "../gen/leasepb/lease_pb.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import { decodeCompactionRequest } from "./compaction.ts";
 import { decodeDeleteRangeRequest } from "./delete-range.ts";
+import { InternalRaftRequestSchema } from "./gen/etcdserverpb/raft_internal_pb.ts";
+import * as pb from "./gen/etcdserverpb/rpc_pb.ts";
+import { LeaseSchema } from "./gen/leasepb/lease_pb.ts";
 import {
   decodeLeaseCheckpointRequest,
   decodeLeaseGrantRequest,

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import * as pb from "../gen/etcdserverpb/rpc_pb.ts";
-import { type Event, EventSchema, KeyValueSchema } from "../gen/mvccpb/kv_pb.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import type { Prng } from "../lib/prng.ts";
 import { encodeDeleteRangeResponse, encodeDeleteRangeResponseChunks } from "./delete-range.ts";
+import * as pb from "./gen/etcdserverpb/rpc_pb.ts";
+import { type Event, EventSchema, KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
 import { encodeHeader, type HeaderFields, headerPrefix } from "./header.ts";
 import { decodeKeyValue, encodeKeyValue } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";

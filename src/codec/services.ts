@@ -1,8 +1,8 @@
 /**
- * Types for the gRPC services (src/gen/services.ts) and their messages as plain objects (src/gen/plain.ts). They are independent
+ * Types for the gRPC services (src/codec/gen/services.ts) and their messages as plain objects (src/codec/gen/plain.ts). They are independent
  * of `@bufbuild/protobuf`, which neither startup nor the npm package's declarations may need.
  */
-import type { PlainMessages } from "../gen/plain.ts";
+import type { PlainMessages } from "./gen/plain.ts";
 
 export type PlainName = keyof PlainMessages;
 

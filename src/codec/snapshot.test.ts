@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { SnapshotResponseSchema } from "../gen/etcdserverpb/rpc_pb.ts";
+import { SnapshotResponseSchema } from "./gen/etcdserverpb/rpc_pb.ts";
 import { encodeSnapshotResponse } from "./snapshot.ts";
 
 describe("SnapshotResponse", () => {

@@ -4,7 +4,7 @@
  */
 
 import type { LogFormat, LogLevel } from "../lib/logger.ts";
-import type { LogRotation } from "../runtime/rotating-file.ts";
+import type { LogRotation } from "../lib/runtime/rotating-file.ts";
 import type { Option } from "./option.ts";
 import { authOptions } from "./options/auth.ts";
 import { backupOptions } from "./options/backup.ts";

@@ -1,9 +1,9 @@
 /** Tests the console's API calls against a real server, with minimal browser stubs. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { extensionServices, services } from "../api/grpc/services.ts";
+import { startTestApp, type TestApp } from "../api/http/testing/test-app.ts";
 import * as kv from "../client/methods/kv.ts";
-import { startTestApp, type TestApp } from "../http/testing/test-app.ts";
-import { extensionServices, services } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
 import { bytesOf } from "./bytes.ts";

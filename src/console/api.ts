@@ -7,8 +7,8 @@ import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
 import { WatchMultiplexer } from "../client/watcher.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
+import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { PlainInit } from "../codec/services.ts";
-import { hasReason } from "../errors/etcd-error.ts";
 
 const tokenName = "etclite-token";
 const permissionsName = "etclite-permissions";

@@ -4,10 +4,10 @@
  */
 
 import type { Method } from "../client/methods/method.ts";
+import { hasReason } from "../codec/errors/etcd-error.ts";
+import type * as wire from "../codec/gen/plain.ts";
+import type { Member } from "../codec/gen/plain.ts";
 import type { PlainInit } from "../codec/services.ts";
-import { hasReason } from "../errors/etcd-error.ts";
-import type * as wire from "../gen/plain.ts";
-import type { Member } from "../gen/plain.ts";
 import { abortPendingCalls, call, requiresLogin } from "./api.ts";
 import { explore } from "./explore.ts";
 import { samplesIn } from "./metrics-text.ts";

@@ -2,9 +2,9 @@
 
 import * as kv from "../client/methods/kv.ts";
 import { alarm, snapshot } from "../client/methods/maintenance.ts";
-import { hasReason } from "../errors/etcd-error.ts";
-import type { AlarmMember, Member, SnapshotResponse } from "../gen/plain.ts";
-import { AlarmRequest_AlarmAction, AlarmType } from "../gen/services.ts";
+import { hasReason } from "../codec/errors/etcd-error.ts";
+import type { AlarmMember, Member, SnapshotResponse } from "../codec/gen/plain.ts";
+import { AlarmRequest_AlarmAction, AlarmType } from "../codec/gen/services.ts";
 import { messageOf } from "../lib/caught.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";

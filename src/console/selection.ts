@@ -2,7 +2,7 @@
 
 import { ClientError } from "../client/client-error.ts";
 import { range, txn } from "../client/methods/kv.ts";
-import { GrpcCode } from "../errors/etcd-error.ts";
+import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { call } from "./api.ts";
 import { binaryOf, bytesOf, prefixEnd } from "./bytes.ts";
 import { read } from "./cluster.ts";

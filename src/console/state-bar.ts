@@ -1,6 +1,6 @@
 /** The banner below the header, which warns about cluster problems and is hidden otherwise. */
 
-import { AlarmType } from "../gen/services.ts";
+import { AlarmType } from "../codec/gen/services.ts";
 import { cluster, isDiskFull } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
 import { clockTime } from "./times.ts";

@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { errors } from "../codec/errors/table.ts";
 import { ConfigError } from "../config/config.ts";
 import { loadValid } from "../config/testing/load.ts";
-import { errors } from "../errors/table.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { denialPathOf, openAudit } from "./audit.ts";
 

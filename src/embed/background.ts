@@ -1,14 +1,15 @@
 /** Starts the server's periodic tasks: auto-compaction, quota monitoring and certificate expiry warnings. */
+
+import { AlarmType } from "../codec/gen/services.ts";
 import type { Config } from "../config/config.ts";
-import { AlarmType } from "../gen/services.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import { alarmChange } from "../requests/alarm/alarm.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { startAutoCompaction } from "../server/auto-compaction/auto-compactor.ts";
 import { type NearQuotaOptions, watchQuota } from "../server/auto-compaction/near-quota.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { quotaBytes } from "../server/server-options.ts";
+import { alarmChange } from "../state/requests/alarm/alarm.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
 import type { ServerTls } from "./tls.ts";
 

@@ -2,6 +2,7 @@
 
 import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
+import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
 import { checkpointFileName } from "../backup/checkpoint.ts";
 import { bytesOf } from "../backup/histories.ts";
@@ -13,11 +14,10 @@ import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import { formatId } from "../membership/member.ts";
-import type { BackupSource, RecoveryPointList } from "../rpc/method.ts";
-import { randomU32 } from "../runtime/random.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { randomU32 } from "../lib/runtime/random.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { formatId } from "../state/membership/member.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
-import { startTestServer } from "../../test/support/test-server.ts";
-import { configFromObject } from "../config/from-object.ts";
+import { startTestServer } from "../../test/framework/test-server.ts";
 import {
   HealthCheckResponseSchema,
   HealthCheckResponse_ServingStatus as Status,
-} from "../gen/grpc/health/v1/health_pb.ts";
+} from "../codec/gen/grpc/health/v1/health_pb.ts";
+import { configFromObject } from "../config/from-object.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import { systemClock } from "../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../transport/local/local-call.ts";
 import { callHandler } from "../transport/testing/standard-fetch.ts";

@@ -1,10 +1,11 @@
 /** Data sources for the /debug/ endpoints. */
+
+import type { Profiles } from "../api/http/debug/pprof.ts";
+import type { Variables } from "../api/http/debug/vars.ts";
 import { redactArgs } from "../config/redact.ts";
-import type { Profiles } from "../http/debug/pprof.ts";
-import type { Variables } from "../http/debug/vars.ts";
-import { formatId } from "../membership/member.ts";
-import { processStats } from "../runtime/process-stats.ts";
+import { processStats } from "../lib/runtime/process-stats.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { formatId } from "../state/membership/member.ts";
 
 const commandLine = (): string[] => [process.argv0, ...redactArgs(process.argv.slice(2))];
 
@@ -32,6 +33,6 @@ export function variablesOf(server: EtcdServer): Variables {
 }
 
 export async function loadProfiles(): Promise<Profiles> {
-  const { cpuProfile, heapSnapshot } = await import("../runtime/profiles.ts");
+  const { cpuProfile, heapSnapshot } = await import("../lib/runtime/profiles.ts");
   return { cpu: cpuProfile, heap: heapSnapshot, commandLine };
 }

@@ -14,11 +14,11 @@ import {
 import { type Config, ConfigError } from "../config/config.ts";
 import { HostNames } from "../lib/host-names.ts";
 import type { Logger } from "../lib/logger.ts";
-import { computeMemberId, formatId } from "../membership/member.ts";
+import { lookupHost } from "../lib/runtime/lookup-host.ts";
+import { lookupSrv } from "../lib/runtime/lookup-srv.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { sha1 } from "../replication/initial-members.ts";
-import { lookupHost } from "../runtime/lookup-host.ts";
-import { lookupSrv } from "../runtime/lookup-srv.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { computeMemberId, formatId } from "../state/membership/member.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
 /** Returns the cluster token. With a discovery service, this is the discovery token. */

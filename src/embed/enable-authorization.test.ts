@@ -3,13 +3,13 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { startTestServer, type TestServer } from "../../test/support/test-server.ts";
+import { startTestServer, type TestServer } from "../../test/framework/test-server.ts";
 import { loadInvalid, loadValid } from "../config/testing/load.ts";
 import { createLogger, silentLogger } from "../lib/logger.ts";
-import { authUserAdd } from "../requests/auth/user-add.ts";
-import { proposalOf } from "../requests/message-kind.ts";
 import type { EnablingServer } from "../server/auth/enable-at-startup.ts";
 import { fakeAuthentication } from "../server/auth/testing/fake-tokens.ts";
+import { authUserAdd } from "../state/requests/auth/user-add.ts";
+import { proposalOf } from "../state/requests/message-kind.ts";
 import { openAuthentication } from "./authentication.ts";
 import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
 

@@ -10,18 +10,18 @@ import { randomBytes } from "node:crypto";
 import { writeSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { rootName } from "../auth/caller.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import { writeTextFile } from "../lib/disk.ts";
 import type { Logger } from "../lib/logger.ts";
-import { nodeDisk } from "../runtime/disk.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import {
   type EnablingServer,
   enableAuthAtStartup,
   RootWithoutPasswordError,
 } from "../server/auth/enable-at-startup.ts";
 import { passwordBytesMax } from "../server/auth/password-queue.ts";
+import { rootName } from "../state/auth/caller.ts";
 
 const retryMs = 500;
 

@@ -4,12 +4,12 @@
  * ports. It holds no lock, so `etclite utl repair` can run at the same time.
  */
 import { join, resolve } from "node:path";
+import { methods } from "../api/grpc/services.ts";
+import { createMetricsHandler } from "../api/http/app.ts";
+import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import { createMetricsHandler } from "../http/app.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { methods } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";

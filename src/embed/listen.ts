@@ -2,7 +2,7 @@
 import type { Config } from "../config/config.ts";
 import { stackOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
-import { openFilesMax } from "../runtime/process-stats.ts";
+import { openFilesMax } from "../lib/runtime/process-stats.ts";
 import type { Authenticator } from "../transport/admission/account.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/admission/admission.ts";
 import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes, type OriginCheck } from "../transport/grpc.ts";

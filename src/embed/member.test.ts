@@ -4,11 +4,11 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { eventually } from "../../test/support/report.ts";
+import { eventually } from "../../test/framework/report.ts";
 import { configFromObject } from "../config/from-object.ts";
-import { openData } from "../datadir/open-data.ts";
 import { createLogger } from "../lib/logger.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
+import { openData } from "../server/datadir/open-data.ts";
 import { startMember } from "./member.ts";
 
 describe("a server that cannot be started", () => {

@@ -5,26 +5,26 @@
 
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
+import { registerTransportMetrics } from "../api/grpc/transport-metrics.ts";
 import type { Config } from "../config/config.ts";
-import type { MemoryVolume } from "../datadir/memory-volume.ts";
-import { type DataDir, openData } from "../datadir/open-data.ts";
-import { minLeaseTtlSeconds } from "../lease/lessor.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { formatId } from "../membership/member.ts";
-import { createServerMetrics } from "../metrics/server-metrics.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { randomU64 } from "../lib/runtime/random.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
+import { systemMemory } from "../lib/runtime/system-memory.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
-import { registerTransportMetrics } from "../rpc/transport-metrics.ts";
-import { nodeDisk } from "../runtime/disk.ts";
-import { randomU64 } from "../runtime/random.ts";
-import { systemClock } from "../runtime/system-clock.ts";
-import { systemMemory } from "../runtime/system-memory.ts";
+import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
+import { type DataDir, openData } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
+import { minLeaseTtlSeconds } from "../state/lease/lessor.ts";
+import { formatId } from "../state/membership/member.ts";
+import { createServerMetrics } from "../state/metrics/server-metrics.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
 import type { Redirect } from "../transport/http1/dial.ts";
 import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
@@ -66,7 +66,7 @@ export interface MemberOptions {
   readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
-  /** Set only for a member of a local cluster with fault injection. See local/DESIGN.md. */
+  /** Set only for a member of a local cluster with fault injection. See cluster/DESIGN.md. */
   readonly faults?: FaultHooks | undefined;
 }
 

@@ -1,6 +1,6 @@
 import type { Config } from "../config/config.ts";
 import { hostForRequest } from "../lib/request-host.ts";
-import type { Member } from "../membership/member.ts";
+import type { Member } from "../state/membership/member.ts";
 import { allowsAllHosts, hostName, isAddress } from "../transport/host-header.ts";
 
 /** Returns the host name in `host:port`, in a URL or in `name=URL`. */

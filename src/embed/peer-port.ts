@@ -1,22 +1,23 @@
 /** Constructs the peer transport and peer listener from the configuration. */
+
+import { defaultPeerLimits } from "../api/peer/limits.ts";
+import type { LocalMember } from "../api/peer/local-member.ts";
+import { PeerServer } from "../api/peer/peer-server.ts";
+import { PeerTransport } from "../api/peer/peer-transport.ts";
+import { clusterFinder } from "../api/peer/requests/cluster-finder.ts";
+import { createPeerRoutes, isFromMember } from "../api/peer/routes.ts";
+import { SnapshotDir } from "../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../config/config.ts";
 import { HostNames } from "../lib/host-names.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import type { Member } from "../membership/member.ts";
-import { defaultPeerLimits } from "../peers/limits.ts";
-import type { LocalMember } from "../peers/local-member.ts";
-import { PeerServer } from "../peers/peer-server.ts";
-import { PeerTransport } from "../peers/peer-transport.ts";
-import { clusterFinder } from "../peers/requests/cluster-finder.ts";
-import { createPeerRoutes, isFromMember } from "../peers/routes.ts";
-import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { lookupHost } from "../lib/runtime/lookup-host.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { AutoClient } from "../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
-import { nodeDisk } from "../runtime/disk.ts";
-import { lookupHost } from "../runtime/lookup-host.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import type { Member } from "../state/membership/member.ts";
 import type { Redirect } from "../transport/http1/dial.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { peerHostCheck } from "./peer-hosts.ts";

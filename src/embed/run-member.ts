@@ -1,17 +1,17 @@
 /** Runs a member as this process's service: systemd notification, replacing lost data, and halting on corruption. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { BackendCopyError, BackendCorruptError } from "../backend/errors.ts";
+import { isCorruption } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
-import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { exists } from "../lib/runtime/exists.ts";
+import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
+import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
+import { releaseMemoryWhenIdle } from "../lib/runtime/release-memory.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
-import { exists } from "../runtime/exists.ts";
-import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
-import { reportToSystemd } from "../runtime/notify-systemd.ts";
-import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { BackendCopyError, BackendCorruptError } from "../storage/backend/errors.ts";
 import { probePorts } from "./listen.ts";
 import { type RunningMember, startMember } from "./member.ts";
 import { memoryBudgetOf } from "./settings.ts";

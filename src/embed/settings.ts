@@ -1,7 +1,7 @@
 /** Derives the server's settings from the configuration. */
 import type { Config } from "../config/config.ts";
 import { type MemoryBudget, memoryBudget } from "../config/memory-budget.ts";
-import { systemMemory } from "../runtime/system-memory.ts";
+import { systemMemory } from "../lib/runtime/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 
 const MiB = 1024 * 1024;

@@ -1,13 +1,14 @@
 /** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
 import { randomInt } from "node:crypto";
 import { join, resolve } from "node:path";
+import { SnapshotDir } from "../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../config/config.ts";
-import { type DataDir, openData } from "../datadir/open-data.ts";
-import { checkLogKind, type SharedLogMarker, writeMarker } from "../datadir/shared-log-marker.ts";
 import type { ClusterId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { randomU64 } from "../lib/runtime/random.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { findCluster, prepareMember } from "../replication/shared/bootstrap.ts";
 import type { LogStore } from "../replication/shared/log-store.ts";
@@ -15,9 +16,8 @@ import { createSharedLogMetrics, type SharedLogMetrics } from "../replication/sh
 import { openLogStore } from "../replication/shared/open-store.ts";
 import { DivergedError, RestartError } from "../replication/shared/restart-error.ts";
 import { storeNames } from "../replication/shared/store-monitor.ts";
-import { nodeDisk } from "../runtime/disk.ts";
-import { randomU64 } from "../runtime/random.ts";
-import { systemClock } from "../runtime/system-clock.ts";
+import { type DataDir, openData } from "../server/datadir/open-data.ts";
+import { checkLogKind, type SharedLogMarker, writeMarker } from "../server/datadir/shared-log-marker.ts";
 import type { RaftServerOptions } from "../server/raft-server.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./auto/quarantine.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";

@@ -1,8 +1,8 @@
 /** The health endpoints of a member that has no server yet. */
 import { join, resolve } from "node:path";
+import { createMetricsHandler } from "../api/http/app.ts";
+import type { HealthSource } from "../api/http/health.ts";
 import type { Config } from "../config/config.ts";
-import { createMetricsHandler } from "../http/app.ts";
-import type { HealthSource } from "../http/health.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";

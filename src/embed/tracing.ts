@@ -1,12 +1,13 @@
 /** Sets up `--enable-distributed-tracing`. */
+
+import type { SpanExporter } from "../api/grpc/span-exporter.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { SpanExporter } from "../rpc/span-exporter.ts";
 
 /** Returns undefined, without loading the tracing libraries, if tracing is disabled. */
 export async function startTracing(config: Config, logger: Logger): Promise<SpanExporter | undefined> {
   if (!config.enableDistributedTracing) return undefined;
-  const { SpanExporter } = await import("../rpc/span-exporter.ts");
+  const { SpanExporter } = await import("../api/grpc/span-exporter.ts");
   const options = {
     address: config.distributedTracingAddress,
     serviceName: config.distributedTracingServiceName,

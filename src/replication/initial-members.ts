@@ -4,8 +4,14 @@ import { encodeConfChange } from "../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { encodeUtf8 } from "../lib/utf8.ts";
-import { ConfChangeType } from "../membership/cluster.ts";
-import { compareIds, computeMemberId, formatId, type Member, memberToJson } from "../membership/member.ts";
+import { ConfChangeType } from "../state/membership/cluster.ts";
+import {
+  compareIds,
+  computeMemberId,
+  formatId,
+  type Member,
+  memberToJson,
+} from "../state/membership/member.ts";
 
 export const sha1 = (bytes: Uint8Array): Uint8Array => createHash("sha1").update(bytes).digest();
 

@@ -1,12 +1,12 @@
 /** Sends a request that only the leader can serve to the current leader, and retries until the request timeout. */
 
-import { type EtcdError, hasReason } from "../errors/etcd-error.ts";
-import type { ErrorReason } from "../errors/reasons.ts";
-import { errors } from "../errors/table.ts";
+import { type EtcdError, hasReason } from "../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../codec/errors/reasons.ts";
+import { errors } from "../codec/errors/table.ts";
 import type { Clock } from "../lib/clock.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
-import type { Cluster } from "../membership/cluster.ts";
-import type { Member } from "../membership/member.ts";
+import type { Cluster } from "../state/membership/cluster.ts";
+import type { Member } from "../state/membership/member.ts";
 import type { ReplicatedLog } from "./log.ts";
 
 /** Delay between two attempts, as in etcd. */

@@ -4,10 +4,10 @@
  */
 
 import type { EntryRun } from "../codec/entry-record.ts";
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import type { Member } from "../membership/member.ts";
+import type { Member } from "../state/membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 
 /** One member's handle on the log. It delivers every committed entry to the member's state machine, in order. */

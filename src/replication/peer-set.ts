@@ -1,8 +1,8 @@
 /** Keeps the transport's peers in sync with the cluster membership. */
 import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { Cluster } from "../membership/cluster.ts";
-import type { Member } from "../membership/member.ts";
+import type { Cluster } from "../state/membership/cluster.ts";
+import type { Member } from "../state/membership/member.ts";
 
 export interface PeerSetOptions {
   readonly cluster: Cluster;

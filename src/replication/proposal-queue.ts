@@ -1,6 +1,7 @@
 /** The local proposals that wait for a leader, for space in the proposal window, or for the state machine's admission. */
+
+import { errors } from "../codec/errors/table.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
-import { errors } from "../errors/table.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Term } from "../lib/ids.ts";
 import type { StateMachine } from "../state/state-machine.ts";

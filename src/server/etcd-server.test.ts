@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, recordingWal, startTestServer, testSettings } from "../../test/support/test-server.ts";
-import type { SealedMemtable } from "../backend/backend.ts";
-import { MemoryBackend } from "../backend/memory/memory-backend.ts";
-import { HistoryBuilder } from "../backend/testing/history-builder.ts";
+import { newWal, recordingWal, startTestServer, testSettings } from "../../test/framework/test-server.ts";
+import { errors } from "../codec/errors/table.ts";
 import type { RequestOp } from "../codec/kv.ts";
 import { emptyPutRequest } from "../codec/put.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
-import { errors } from "../errors/table.ts";
 import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import { settle } from "../lib/testing/fake-clock.ts";
 import { RawNode } from "../raft/raw-node.ts";
-import { requestKinds } from "../requests/all-kinds.ts";
-import { MemoryWal } from "../wal/memory-wal.ts";
+import { requestKinds } from "../state/requests/all-kinds.ts";
+import type { SealedMemtable } from "../storage/backend/backend.ts";
+import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
+import { HistoryBuilder } from "../storage/backend/testing/history-builder.ts";
+import { MemoryWal } from "../storage/wal/memory-wal.ts";
 
 /** A WAL whose writes stall while `isHeld` is set. */
 class HeldWal {
@@ -285,7 +285,7 @@ describe("leases on a single member", () => {
       AlarmRequestSchema,
       AlarmRequest_AlarmAction: Action,
       AlarmType,
-    } = await import("../gen/etcdserverpb/rpc_pb.ts");
+    } = await import("../codec/gen/etcdserverpb/rpc_pb.ts");
     await test.put("a", "1");
     const alarm = (action: number) => {
       const request = create(AlarmRequestSchema, {

@@ -3,20 +3,15 @@
  * of a state machine and a replicated log. See DESIGN.md.
  */
 
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
-import type { Lessor } from "../lease/lessor.ts";
 import type { Clock } from "../lib/clock.ts";
 import { noMember } from "../lib/ids.ts";
 import { IterationClock } from "../lib/iteration-clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { DiskSteps } from "../lib/steps.ts";
 import { etcdVersion } from "../lib/versions.ts";
-import type { Cluster } from "../membership/cluster.ts";
-import { formatId } from "../membership/member.ts";
-import type { MvccStore } from "../mvcc/store.ts";
-import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { LeaderCalls } from "../replication/leader-calls.ts";
 import {
   type LogFactory,
@@ -24,9 +19,14 @@ import {
   type ReplicatedLog,
   requestTimeoutMs,
 } from "../replication/log.ts";
-import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
 import type { Proposal } from "../state/apply/proposal.ts";
 import type { Gate } from "../state/cooperative-scheduler.ts";
+import type { Lessor } from "../state/lease/lessor.ts";
+import type { Cluster } from "../state/membership/cluster.ts";
+import { formatId } from "../state/membership/member.ts";
+import type { MvccStore } from "../state/mvcc/store.ts";
+import type { WatchHub } from "../state/mvcc/watch/watch-hub.ts";
+import type { ProposalDone, ProposedRequest } from "../state/requests/request-kind.ts";
 import { StateMachine, type StateObserver } from "../state/state-machine.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { Authentication, type AuthenticationHost, noTokens } from "./auth/authentication.ts";

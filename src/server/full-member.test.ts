@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { startTestServer } from "../../test/support/test-server.ts";
-import type { SealedMemtable } from "../backend/backend.ts";
-import { BackendIoError } from "../backend/errors.ts";
-import { MemoryBackend } from "../backend/memory/memory-backend.ts";
-import { errors } from "../errors/table.ts";
-import { AlarmType } from "../gen/services.ts";
+import { startTestServer } from "../../test/framework/test-server.ts";
+import { errors } from "../codec/errors/table.ts";
+import { AlarmType } from "../codec/gen/services.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { type DataDisk, DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import type { SealedMemtable } from "../storage/backend/backend.ts";
+import { BackendIoError } from "../storage/backend/errors.ts";
+import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 
 class FullBackend extends MemoryBackend {
   isFull = false;

@@ -1,9 +1,9 @@
 /** A member whose store cannot keep up pauses appends from the leader until it has caught up. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, testSettings } from "../../test/support/test-server.ts";
-import type { SealedMemtable } from "../backend/backend.ts";
-import { MemoryBackend } from "../backend/memory/memory-backend.ts";
+import { startTestServer, testSettings } from "../../test/framework/test-server.ts";
+import type { SealedMemtable } from "../storage/backend/backend.ts";
+import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { noPeers } from "./peers.ts";
 
 /** A backend whose writes block between `hold` and `release`. */

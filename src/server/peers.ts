@@ -5,8 +5,8 @@
 
 import type { LeaseId, MemberId } from "../lib/ids.ts";
 import type { MemberVersions } from "../lib/versions.ts";
-import type { Member } from "../membership/member.ts";
 import type { RaftPeers } from "../replication/raft/options.ts";
+import type { Member } from "../state/membership/member.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
 /**

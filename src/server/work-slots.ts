@@ -1,5 +1,5 @@
 /** A semaphore: limits how many asynchronous jobs run at a time. The others wait in a bounded FIFO queue. */
-import { errors } from "../errors/table.ts";
+import { errors } from "../codec/errors/table.ts";
 
 export class WorkSlots {
   readonly #runningMax: number;

@@ -2,7 +2,7 @@
  * Runs long reads cooperatively in time slices. All reads share a bounded part of each event-loop iteration,
  * round-robin, so they never block other work, whatever their number and size.
  */
-import { EtcdError } from "../errors/etcd-error.ts";
+import { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { DiskSteps, Pause } from "../lib/steps.ts";
 

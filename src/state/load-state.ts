@@ -1,23 +1,23 @@
 /** Loads membership, alarms, auth state and leases from a store into memory. */
 
-import { AuthState, authBuckets } from "../auth/auth-state.ts";
-import type { Backend } from "../backend/backend.ts";
 import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
-import { Lessor, leaseBucket } from "../lease/lessor.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
+import { confirmRead } from "../lib/runtime/confirm-read.ts";
 import type { Steps } from "../lib/steps.ts";
-import { Cluster, membershipBuckets } from "../membership/cluster.ts";
-import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
-import { formatId } from "../membership/member.ts";
-import type { CacheLimits } from "../mvcc/overlay/layers.ts";
-import { MvccStore } from "../mvcc/store.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
-import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
-import { detectDowngrade } from "../requests/cluster/detect-downgrade.ts";
-import { confirmRead } from "../runtime/confirm-read.ts";
+import type { Backend } from "../storage/backend/backend.ts";
+import { AuthState, authBuckets } from "./auth/auth-state.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import { Lessor, leaseBucket } from "./lease/lessor.ts";
+import { Cluster, membershipBuckets } from "./membership/cluster.ts";
+import { confStateFromJson, confStateKey, metaBucket } from "./membership/conf-state-row.ts";
+import { formatId } from "./membership/member.ts";
+import type { CacheLimits } from "./mvcc/overlay/layers.ts";
+import { MvccStore } from "./mvcc/store.ts";
+import type { KeyValueStore } from "./mvcc/types.ts";
+import { Alarms, alarmBucket } from "./requests/alarm/alarms.ts";
+import { detectDowngrade } from "./requests/cluster/detect-downgrade.ts";
 
 interface InMemoryState {
   readonly cluster: Cluster;

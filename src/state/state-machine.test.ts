@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { emptyConfState } from "../codec/raftpb/entry.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { silentLogger as logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { finish } from "../lib/steps.ts";
 import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
-import { createServerMetrics } from "../metrics/server-metrics.ts";
+import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { openState } from "./load-state.ts";
+import { createServerMetrics } from "./metrics/server-metrics.ts";
 import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";

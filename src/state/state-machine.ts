@@ -4,31 +4,31 @@
  * committed. The server, the offline restore and the simulation all use this class. See DESIGN.md.
  */
 
-import type { AuthState } from "../auth/auth-state.ts";
-import type { Backend } from "../backend/backend.ts";
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import type { ConfState, Entry } from "../codec/raftpb/entry.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
-import type { Lessor } from "../lease/lessor.ts";
 import type { Clock } from "../lib/clock.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { LeaseId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { Cluster } from "../membership/cluster.ts";
-import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { MvccStore } from "../mvcc/store.ts";
-import { WatchHub } from "../mvcc/watch/watch-hub.ts";
-import type { Alarms } from "../requests/alarm/alarms.ts";
-import type { ApplyState } from "../requests/apply-state.ts";
-import type { ProposedRequest } from "../requests/request-kind.ts";
+import type { Backend } from "../storage/backend/backend.ts";
 import { Applier, isPermitted } from "./apply/applier.ts";
 import type { ApplyContext, EntryRejections } from "./apply/apply-context.ts";
 import { ApplyLoop } from "./apply/apply-loop.ts";
 import { ApplyTimer } from "./apply/apply-timer.ts";
 import { type Proposal, Proposals } from "./apply/proposal.ts";
+import type { AuthState } from "./auth/auth-state.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import type { Lessor } from "./lease/lessor.ts";
 import { type LoadedState, loadConfirmed, loadState } from "./load-state.ts";
+import type { Cluster } from "./membership/cluster.ts";
+import type { ServerMetrics } from "./metrics/server-metrics.ts";
+import { MvccStore } from "./mvcc/store.ts";
+import { WatchHub } from "./mvcc/watch/watch-hub.ts";
+import type { Alarms } from "./requests/alarm/alarms.ts";
+import type { ApplyState } from "./requests/apply-state.ts";
+import type { ProposedRequest } from "./requests/request-kind.ts";
 import type { BackendPair } from "./snapshot/backend-pair.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";

@@ -3,16 +3,16 @@
  * leader's snapshot replaces the entire `Storage`.
  */
 
-import type { Backend, Retry } from "../backend/backend.ts";
-import { BackendCorruptError, unlessCorrupt } from "../backend/errors.ts";
-import { hasReason } from "../errors/etcd-error.ts";
+import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import type { MvccStore } from "../mvcc/store.ts";
+import type { Backend, Retry } from "../storage/backend/backend.ts";
+import { BackendCorruptError, unlessCorrupt } from "../storage/backend/errors.ts";
 import type { Proposals } from "./apply/proposal.ts";
 import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import type { ServerMetrics } from "./metrics/server-metrics.ts";
+import type { MvccStore } from "./mvcc/store.ts";
 import type { BackendPair } from "./snapshot/backend-pair.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
 import { CompactionHashes } from "./store/compaction-hashes.ts";

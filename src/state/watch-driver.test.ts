@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, type TestServer, testSettings } from "../../test/support/test-server.ts";
+import { startTestServer, type TestServer, testSettings } from "../../test/framework/test-server.ts";
 import type { Steps } from "../lib/steps.ts";
-import { RecordingSink } from "../mvcc/testing/recording-sink.ts";
-import { bytes, putRequest } from "../mvcc/testing/requests.ts";
-import { requestKinds } from "../requests/all-kinds.ts";
+import { RecordingSink } from "./mvcc/testing/recording-sink.ts";
+import { bytes, putRequest } from "./mvcc/testing/requests.ts";
+import { requestKinds } from "./requests/all-kinds.ts";
 
 const storeLimits = { memtableBytes: 1e8, memtableDelayMs: 1e6, overlayBytesMax: 1e9 };
 const start = () => startTestServer({ settings: { ...testSettings, storeLimits } });

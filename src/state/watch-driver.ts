@@ -8,7 +8,7 @@
 
 import { toError } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
-import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
+import type { WatchHub } from "./mvcc/watch/watch-hub.ts";
 
 /** Time that synced watchers get in an iteration even if other work has used up its budget. */
 const syncedMinMs = 3;

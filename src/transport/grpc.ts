@@ -6,7 +6,7 @@
  * per call. A unary handler that has its result calls `respond` before returning, and all responses from one
  * event-loop iteration are sent in one write per connection.
  */
-import type { EtcdError } from "../errors/etcd-error.ts";
+import type { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Histogram } from "../lib/metrics.ts";
 import type { Account } from "./admission/account.ts";
 import type { Metadata, RemoteEnd } from "./admission/credentials.ts";

@@ -45,7 +45,7 @@ export class HeaderMap extends Map<string, string> {
 /** The part of a request that precedes its body. Identical requests on a connection share one. */
 export interface HttpRequestHead {
   readonly method: string;
-  /** An absolute URL whose host is always "localhost" (see `fetch/request-target.ts`). */
+  /** An absolute URL whose host is always "localhost" (see `http/request-target.ts`). */
   readonly url: string;
   /** The path of `url`, still percent-encoded. */
   readonly path: string;

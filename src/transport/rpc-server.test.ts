@@ -5,7 +5,7 @@ import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { freePort } from "../../test/support/ports.ts";
+import { freePort } from "../../test/framework/ports.ts";
 import type { GrpcCall, GrpcHandler } from "./grpc.ts";
 import { maxStreamId } from "./http2/protocol.ts";
 import { grpcMessages, RawClient } from "./testing/raw-client.ts";

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { repository } from "../support/paths.ts";
+import { repository } from "../framework/paths.ts";
 import { importsOf } from "../tidy/imports.ts";
 
 /** Returns the target's file, its transitive imports and the package lock file. */

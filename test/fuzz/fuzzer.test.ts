@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Random } from "../support/random.ts";
+import { Random } from "../framework/random.ts";
 import { BlockCoverage } from "./block-coverage.ts";
 import { Fuzzer } from "./fuzzer.ts";
 

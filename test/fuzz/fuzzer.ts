@@ -2,7 +2,7 @@
  * A coverage-guided fuzzer. It runs a target on mutated inputs and adds those that reach new code to the
  * corpus.
  */
-import type { Random } from "../support/random.ts";
+import type { Random } from "../framework/random.ts";
 import type { BlockCoverage, CoverageSample } from "./block-coverage.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";

@@ -2,18 +2,18 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { EtcdError, GrpcCode } from "../../src/errors/etcd-error.ts";
-import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import { createHttpHandler } from "../../src/http/app.ts";
-import { testHttpOptions } from "../../src/http/testing/test-app.ts";
-import { HealthStatus } from "../../src/rpc/health/health-status.ts";
-import { createRoutes, extensionServices, services } from "../../src/rpc/services.ts";
-import { systemClock } from "../../src/runtime/system-clock.ts";
+import { HealthStatus } from "../../src/api/grpc/health/health-status.ts";
+import { createRoutes, extensionServices, services } from "../../src/api/grpc/services.ts";
+import { createHttpHandler } from "../../src/api/http/app.ts";
+import { testHttpOptions } from "../../src/api/http/testing/test-app.ts";
+import { EtcdError, GrpcCode } from "../../src/codec/errors/etcd-error.ts";
+import { PutRequestSchema } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { systemClock } from "../../src/lib/runtime/system-clock.ts";
 import type { GrpcRoutes, Peer } from "../../src/transport/grpc.ts";
 import type { FetchHandler } from "../../src/transport/http.ts";
 import { LocalCall } from "../../src/transport/local/local-call.ts";
-import { withTimeout } from "../support/report.ts";
-import { startTestServer, type TestServer } from "../support/test-server.ts";
+import { withTimeout } from "../framework/report.ts";
+import { startTestServer, type TestServer } from "../framework/test-server.ts";
 
 /** Restart after this many requests, because all written data stays in memory. */
 const requestsMax = 20_000;

@@ -1,13 +1,13 @@
 /** All gRPC methods of the server, with their @bufbuild/protobuf descriptors. */
 import assert from "node:assert/strict";
-import * as pb from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Explore } from "../../src/gen/etclitepb/explore_pb.ts";
-import { Health } from "../../src/gen/grpc/health/v1/health_pb.ts";
-import { ServerReflection } from "../../src/gen/grpc/reflection/v1/reflection_pb.ts";
-import { ServerReflection as AlphaReflection } from "../../src/gen/grpc/reflection/v1alpha/reflection_pb.ts";
-import { Election } from "../../src/gen/v3electionpb/v3election_pb.ts";
-import { Lock } from "../../src/gen/v3lockpb/v3lock_pb.ts";
-import { methods as served } from "../../src/rpc/services.ts";
+import { methods as served } from "../../src/api/grpc/services.ts";
+import * as pb from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Explore } from "../../src/codec/gen/etclitepb/explore_pb.ts";
+import { Health } from "../../src/codec/gen/grpc/health/v1/health_pb.ts";
+import { ServerReflection } from "../../src/codec/gen/grpc/reflection/v1/reflection_pb.ts";
+import { ServerReflection as AlphaReflection } from "../../src/codec/gen/grpc/reflection/v1alpha/reflection_pb.ts";
+import { Election } from "../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 
 const services = [
   pb.KV,

@@ -2,7 +2,7 @@
  * Mutations that tend to expose parser bugs: bit flips, boundary values, and duplicated, moved or deleted
  * ranges.
  */
-import type { Random } from "../support/random.ts";
+import type { Random } from "../framework/random.ts";
 
 const edges = [
   0n,

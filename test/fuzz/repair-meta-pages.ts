@@ -1,4 +1,4 @@
-import { metaBytes, pageBytes, pageHeaderBytes, writeMeta } from "../../src/bbolt/format.ts";
+import { metaBytes, pageBytes, pageHeaderBytes, writeMeta } from "../../src/storage/bbolt/format.ts";
 
 /** Restores the checksum, magic number and version in both meta pages of a bbolt file. */
 export function repairMetaPages(input: Uint8Array): Uint8Array {

@@ -1,5 +1,5 @@
 /** The fuzz targets by name. Each is loaded on demand, so that coverage includes only its own code. */
-import type { Random } from "../support/random.ts";
+import type { Random } from "../framework/random.ts";
 import type { Target } from "./target.ts";
 
 interface TargetFile {

@@ -8,13 +8,13 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { extract } from "tar";
+import { runUtl } from "../../src/cmd/etcdutl/main.ts";
+import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { configFromObject, type SettingsInput } from "../../src/config/from-object.ts";
 import { startMember } from "../../src/embed/member.ts";
-import { KV } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
-import { runUtl } from "../../src/utl/main.ts";
-import { repository } from "../support/paths.ts";
-import { type Login, TestClient } from "../support/test-client.ts";
+import { repository } from "../framework/paths.ts";
+import { type Login, TestClient } from "../framework/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const anyPort = "http://127.0.0.1:0";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
 import { isBefore, parseVersion } from "../../src/lib/versions.ts";
-import { requestKinds } from "../../src/requests/all-kinds.ts";
+import { requestKinds } from "../../src/state/requests/all-kinds.ts";
 import { logFields } from "./log-fields.ts";
 
 /**
@@ -30,7 +30,7 @@ it("writes no log fields that etclite 0.1.0 and etcd 3.7.4 do not know", () => {
     fields.filter((line) => !known.includes(line) && !gatedFields.has(line)),
     [],
     "etclite 0.1.0 members would ignore the fields listed here and diverge from their peers, and etcd 3.7.4 may " +
-      "crash. Give a new request a `since` version (src/requests/request-kind.ts). Reject a request with a new field until the cluster " +
+      "crash. Give a new request a `since` version (src/state/requests/request-kind.ts). Reject a request with a new field until the cluster " +
       "version supports it, then add the field to `gatedFields`. See docs/internals/extending.md.",
   );
 });

@@ -3,7 +3,7 @@
  * InternalRaftRequest.
  */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import { InternalRaftRequestSchema } from "../../src/gen/etcdserverpb/raft_internal_pb.ts";
+import { InternalRaftRequestSchema } from "../../src/codec/gen/etcdserverpb/raft_internal_pb.ts";
 
 /**
  * Returns one sorted line per field, such as "etcdserverpb.PutRequest.lease = 3 int64". Requests named in

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { finishRelease, notesOf } from "../../scripts/release/finish.ts";
 import { keyVariable, type SigningKey, signingKey } from "../../scripts/release/sign.ts";
-import { repository } from "../support/paths.ts";
+import { repository } from "../framework/paths.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "etclite-signature-"));
 after(() => rmSync(scratch, { recursive: true, force: true }));

@@ -1,7 +1,7 @@
 /** Captures a member's state through the API, to compare what one version wrote with what another reads. */
 import { type DescMethodUnary, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
-import { Auth, Cluster, KV, Lease, Maintenance } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { TestClient } from "../support/test-client.ts";
+import { Auth, Cluster, KV, Lease, Maintenance } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { TestClient } from "../framework/test-client.ts";
 
 const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true };
 

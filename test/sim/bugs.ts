@@ -5,12 +5,12 @@ import { type Message, MessageType } from "../../src/codec/raftpb/message.ts";
 import { decodeTxnRequest } from "../../src/codec/txn-request.ts";
 import { type LeaseId, noMember, type RaftIndex, type Revision } from "../../src/lib/ids.ts";
 import type { Steps } from "../../src/lib/steps.ts";
-import type { ChangeSlice } from "../../src/mvcc/types.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import type { Ready } from "../../src/raft/ready.ts";
-import { everyOp } from "../../src/requests/kv/txn.ts";
-import { leaseRevoke } from "../../src/requests/lease/lease-revoke.ts";
 import type { RaftServer } from "../../src/server/raft-server.ts";
+import type { ChangeSlice } from "../../src/state/mvcc/types.ts";
+import { everyOp } from "../../src/state/requests/kv/txn.ts";
+import { leaseRevoke } from "../../src/state/requests/lease/lease-revoke.ts";
 import type { SingleRequestHandler } from "../../src/transport/grpc.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 

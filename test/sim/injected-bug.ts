@@ -1,6 +1,6 @@
 /** A bug that is injected to prove that the checkers detect it. Product code has no switches for these. */
 import type { RaftServer } from "../../src/server/raft-server.ts";
-import type { Wal } from "../../src/wal/wal.ts";
+import type { Wal } from "../../src/storage/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
 import type { FaultKind } from "./faults.ts";
 import type { DurableStore } from "./world/durable-store.ts";

@@ -3,14 +3,14 @@
  * The checkers run throughout, and the first violation ends the run.
  */
 
-import { isCorruption } from "../../src/errors/etcd-error.ts";
+import { isCorruption } from "../../src/codec/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { isLostData } from "../../src/replication/raft/auto/validate-local-state.ts";
 import type { RaftServerSettings } from "../../src/server/raft-server.ts";
-import { WalIoError } from "../../src/wal/wal.ts";
-import { History } from "../support/linearizability/history.ts";
+import { WalIoError } from "../../src/storage/wal/wal.ts";
+import { History } from "../framework/linearizability/history.ts";
 import { AutoFaults } from "./auto-faults.ts";
 import { checkHistories } from "./check/history-check.ts";
 import { LeaseCheck } from "./check/lease-check.ts";

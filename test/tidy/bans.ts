@@ -54,20 +54,20 @@ const messageComparison = new RegExp(
 /** Files that inspect the text of errors that have no code or reason. */
 const textClassifiers: readonly string[] = [
   // Errors of SQLite.
-  "src/backend/sqlite/failures.ts",
-  "src/runtime/dir-lock.ts",
+  "src/storage/backend/sqlite/failures.ts",
+  "src/lib/runtime/dir-lock.ts",
   // Errors of OpenSSL and of the runtimes' sockets.
   "src/client/http2/connection.ts",
   "src/client/http2/dial.ts",
   "src/transport/tls/client-error.ts",
-  "src/ctl/diagnose.ts",
+  "src/cmd/etcdctl/diagnose.ts",
   // PgBouncer reports all of its errors with one SQLSTATE.
   "src/replication/shared/postgres/failures.ts",
   // Omits an S3 message that only repeats the code.
   "src/backup/s3/s3-error.ts",
   // The line that a failed command prints, from any source, selects the connection hints.
-  "src/ctl/main.ts",
-  "src/ctl/connection-hints.ts",
+  "src/cmd/etcdctl/main.ts",
+  "src/cmd/etcdctl/connection-hints.ts",
 ];
 
 export const bans: readonly Ban[] = [
@@ -125,7 +125,7 @@ export const bans: readonly Ban[] = [
   },
   {
     pattern: /\b(?:Bun|Deno)\.[a-z]/,
-    reason: "runtime-specific globals belong in src/runtime",
+    reason: "runtime-specific globals belong in src/lib/runtime",
     where: outsideRuntime,
     in: "code",
   },

@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcWebTransport } from "@connectrpc/connect-web";
-import { KV, Watch, WatchRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
+import { KV, Watch, WatchRequestSchema } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 
 const transport = createGrpcWebTransport({ baseUrl: "http://localhost:2379" });
 const key = new TextEncoder().encode("greeting");

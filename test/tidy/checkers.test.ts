@@ -55,7 +55,7 @@ describe("imports", () => {
       /higher layer/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })),
+      layerViolations(repo({ "src/storage/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })),
       /higher layer/,
     );
   });
@@ -72,14 +72,14 @@ describe("imports", () => {
       layerViolations(repo({ "src/embed/a.ts": to("../utl/b.ts") })),
       /utl may be imported only/,
     );
-    assert.deepEqual(layerViolations(repo({ "src/datadir/a.ts": to("../wal/b.ts") })), []);
+    assert.deepEqual(layerViolations(repo({ "src/server/datadir/a.ts": to("../wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
     assertOneProblem(
-      layerViolations(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })),
+      layerViolations(repo({ "src/cmd/a.ts": to("../../test/framework/b.ts") })),
       /must not import/,
     );
-    assert.deepEqual(layerViolations(repo({ "src/cmd/a.test.ts": to("../../test/support/b.ts") })), []);
+    assert.deepEqual(layerViolations(repo({ "src/cmd/a.test.ts": to("../../test/framework/b.ts") })), []);
   });
   it("must come from a directory in the layer table", () =>
     assertOneProblem(
@@ -155,25 +155,25 @@ describe("size limits", () => {
 describe("bans", () => {
   const bad: [string, string][] = [
     ["src/raft/a.ts", "const t = Date.now();"],
-    ["src/mvcc/a.ts", "const t = new Date();"],
-    ["src/lease/a.ts", "Math.random()"],
+    ["src/state/mvcc/a.ts", "const t = new Date();"],
+    ["src/state/lease/a.ts", "Math.random()"],
     ["src/codec/a.ts", 'import fs from "node:fs";'],
-    ["src/mvcc/a.ts", "async function f() {}"],
-    ["src/rpc/a.ts", "console.log(1)"],
-    ["src/rpc/a.ts", "export default 1;"],
-    ["src/rpc/a.ts", "export enum E { a }"],
-    ["src/rpc/a.ts", "const enum E { a }"],
+    ["src/state/mvcc/a.ts", "async function f() {}"],
+    ["src/api/grpc/a.ts", "console.log(1)"],
+    ["src/api/grpc/a.ts", "export default 1;"],
+    ["src/api/grpc/a.ts", "export enum E { a }"],
+    ["src/api/grpc/a.ts", "const enum E { a }"],
     ["test/x/a.ts", "namespace N {}"],
-    ["src/rpc/a.test.ts", "it.only(1)"],
-    ["src/rpc/a.test.ts", "it(x, { skip: true }, f)"],
-    ["src/rpc/a.ts", "Bun.file(x)"],
-    ["src/rpc/a.ts", "error?.message === text"],
-    ["src/rpc/a.ts", "(error as Error).message !== text"],
-    ["src/rpc/a.ts", "text === errors.noSpace.text"],
-    ["src/rpc/a.ts", 'message === "too large"'],
-    ["src/rpc/a.ts", "/large/.test(error.message)"],
-    ["src/rpc/a.ts", "cause.message.includes(text)"],
-    ["src/rpc/a.ts", "texts.has(error.message)"],
+    ["src/api/grpc/a.test.ts", "it.only(1)"],
+    ["src/api/grpc/a.test.ts", "it(x, { skip: true }, f)"],
+    ["src/api/grpc/a.ts", "Bun.file(x)"],
+    ["src/api/grpc/a.ts", "error?.message === text"],
+    ["src/api/grpc/a.ts", "(error as Error).message !== text"],
+    ["src/api/grpc/a.ts", "text === errors.noSpace.text"],
+    ["src/api/grpc/a.ts", 'message === "too large"'],
+    ["src/api/grpc/a.ts", "/large/.test(error.message)"],
+    ["src/api/grpc/a.ts", "cause.message.includes(text)"],
+    ["src/api/grpc/a.ts", "texts.has(error.message)"],
     ["src/server/a.ts", "await mkdir(dir, { recursive: true });"],
     ["docs/a.md", `see ${"/ro"}${"ot"}/x`],
     ["docs/a.md", `in ${"/wo"}${"rk"}/main`],
@@ -187,9 +187,9 @@ describe("bans", () => {
     ["src/server/a.ts", "const t = Date.now();"],
     ["src/raft/a.ts", "// Date.now() would be wrong\nconst x = 'Math.random()';"],
     ["src/raft/a.test.ts", 'import fs from "node:fs"; await x; Math.random()'],
-    ["src/runtime/a.ts", "Bun.file(x)"],
-    ["src/rpc/a.ts", 'if (error.reason === "noSpace" && message !== undefined) log(error.message);'],
-    ["src/runtime/a.ts", "mkdirSync(dir);"],
+    ["src/lib/runtime/a.ts", "Bun.file(x)"],
+    ["src/api/grpc/a.ts", 'if (error.reason === "noSpace" && message !== undefined) log(error.message);'],
+    ["src/lib/runtime/a.ts", "mkdirSync(dir);"],
     ["docs/a.md", "tests/network/x and https://etcd.io/"],
   ];
   for (const [path, text] of good) {

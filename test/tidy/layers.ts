@@ -29,7 +29,7 @@ export const sideways: readonly { readonly from: string; readonly to: string; re
   { from: "codec", to: "gen", reason: "the codec loads the generated descriptors" },
 ];
 
-const raftUsers = ["src/replication/raft/", "src/peers/", "src/datadir/", "src/utl/"];
+const raftUsers = ["src/replication/raft/", "src/api/peer/", "src/server/datadir/", "src/cmd/etcdutl/"];
 
 /** Directories whose code only the listed paths may import, whatever the layers allow. Tests are exempt. */
 export const importersOf: Readonly<Record<string, readonly string[]>> = {

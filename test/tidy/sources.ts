@@ -1,7 +1,7 @@
 /** Loads the repository's files for the tidy tests. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { repository } from "../support/paths.ts";
+import { repository } from "../framework/paths.ts";
 
 export interface Source {
   /** Relative to the repository, with forward slashes. */
@@ -31,7 +31,7 @@ export function allSources(): Source[] {
 }
 
 export const isTypeScript = (source: Source): boolean => source.path.endsWith(".ts");
-export const isGenerated = (source: Source): boolean => source.path.startsWith("src/gen/");
+export const isGenerated = (source: Source): boolean => source.path.startsWith("src/codec/gen/");
 export const inSrc = (source: Source): boolean => source.path.startsWith("src/");
 /** Whether the file is a test or test support code. */
 export const isTest = (source: Source): boolean =>

@@ -1,7 +1,7 @@
 /** The settings of a `BackupWriter`, and the components that it uses. */
 
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";

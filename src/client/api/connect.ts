@@ -1,5 +1,5 @@
 /** The part of `connect` that all platforms share: validating the options and the first contact. */
-import { GrpcCode } from "../../errors/etcd-error.ts";
+import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { CallChannel, ChannelListener } from "../call-channel.ts";
 import { ClientError, ConnectionError } from "../client-error.ts";
 import { memberList } from "../methods/cluster.ts";

@@ -1,8 +1,8 @@
 /** The exports that "etclite" and both builds of "etclite/client" share. */
 /// <reference lib="es2022" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
-export { GrpcCode } from "../../errors/etcd-error.ts";
-export type { ErrorReason } from "../../errors/reasons.ts";
+export { GrpcCode } from "../../codec/errors/etcd-error.ts";
+export type { ErrorReason } from "../../codec/errors/reasons.ts";
 export {
   ClientError,
   CompactedError,

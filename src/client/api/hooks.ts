@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noConsole: an application's console is the only log that the client has
 /** Tells the application about the connection's state and about errors that the client retries. */
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { toError } from "../../lib/caught.ts";
 import { ClientError } from "../client-error.ts";
 import type { ConnectionState, EtcdClient } from "./etcd-client.ts";

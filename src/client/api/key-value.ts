@@ -1,5 +1,5 @@
 /** The result of a read. */
-import type { KeyValue as KeyValueFields } from "../../gen/plain.ts";
+import type { KeyValue as KeyValueFields } from "../../codec/gen/plain.ts";
 import { leaseText, toBytes, toText } from "../text.ts";
 import { numberOf } from "./arguments.ts";
 

@@ -1,8 +1,9 @@
 /** What all parts of the public API share: the connection, its watch stream and a namespace's prefix. */
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
+import type { KeyValue as KeyValueFields } from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
-import type { KeyValue as KeyValueFields } from "../../gen/plain.ts";
 import { concatBytes, noBytes, prefixEnd } from "../../lib/bytes.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";

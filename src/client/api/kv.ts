@@ -1,6 +1,7 @@
 /** The key-value API. Keys and values are passed as strings or bytes, and values also as JSON. */
+
+import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import type * as wire from "../../gen/plain.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import { TimeoutError } from "../client-error.ts";
 import * as methods from "../methods/kv.ts";

@@ -1,5 +1,5 @@
 /** The lease API. Keys attached to a lease are deleted when it expires or is revoked. */
-import { hasReason } from "../../errors/etcd-error.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { LeaseLostError, TimeoutError } from "../client-error.ts";
 import { Session } from "../concurrency/session.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";

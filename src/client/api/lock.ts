@@ -3,7 +3,7 @@
  * package. Each attempt has a lease of its own. Revoking it removes the key, and makes a write that is still in
  * flight fail, so an attempt that fails or is aborted leaves nothing behind.
  */
-import { hasReason } from "../../errors/etcd-error.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { ClientError, LeaseLostError, rejectionCodes, TimeoutError } from "../client-error.ts";
 import { Queue, QueueEntry } from "../concurrency/queue.ts";
 import { createdAt } from "../concurrency/waiter-keys.ts";

@@ -1,6 +1,7 @@
 /** The reads and writes of the key-value API. `KeyValues` sends one at a time, and `Txn` several atomically. */
+
+import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import type * as wire from "../../gen/plain.ts";
 import type { Bytes } from "../text.ts";
 import {
   bytesOf,

@@ -1,5 +1,5 @@
 /** A key that exists for as long as its process runs, and comes back after an outage. */
-import { hasReason } from "../../errors/etcd-error.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { nextEvent } from "../concurrency/queue.ts";
 import { put } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";

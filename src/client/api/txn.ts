@@ -1,6 +1,7 @@
 /** Transactions with typed results. */
+
+import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import type * as wire from "../../gen/plain.ts";
 import { txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import type { Bytes } from "../text.ts";

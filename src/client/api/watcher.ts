@@ -1,5 +1,5 @@
 /** The watch API. */
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { ClientError } from "../client-error.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";

@@ -2,9 +2,10 @@
  * Locks and elections: a queue made of the keys under a name, ordered by create revision. The first key holds
  * the lock or is the leader.
  */
+
+import { errors } from "../../codec/errors/table.ts";
+import type { Event, KeyValue, RangeRequest, RangeResponse } from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import { errors } from "../../errors/table.ts";
-import type { Event, KeyValue, RangeRequest, RangeResponse } from "../../gen/plain.ts";
 import { prefixEnd } from "../../lib/bytes.ts";
 import { ClientError, CompactedError, LeaseLostError } from "../client-error.ts";
 import { range, txn } from "../methods/kv.ts";

@@ -2,14 +2,15 @@
  * The key layout that clientv3 uses for locks and elections: `NAME/LEASE`, with the lease ID in hexadecimal.
  * The key with the lowest create revision under a name is the lock holder or leader.
  */
-import type { PlainInit } from "../../codec/services.ts";
-import type { Compare, RangeRequest } from "../../gen/plain.ts";
+
+import type { Compare, RangeRequest } from "../../codec/gen/plain.ts";
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
-} from "../../gen/services.ts";
+} from "../../codec/gen/services.ts";
+import type { PlainInit } from "../../codec/services.ts";
 import { concatBytes, prefixEnd } from "../../lib/bytes.ts";
 import { toBytes } from "../text.ts";
 

@@ -1,5 +1,5 @@
 /** Discovers a cluster's client endpoints from the DNS SRV records of a domain. */
-import { lookupSrv } from "../../runtime/lookup-srv.ts";
+import { lookupSrv } from "../../lib/runtime/lookup-srv.ts";
 
 export interface DiscoveredServer {
   /** Includes the trailing dot, as in clientv3. */

@@ -1,5 +1,5 @@
 /** The calls that a new member makes to a discovery service, which is another etcd cluster. */
-import type { KeyValue } from "../../gen/plain.ts";
+import type { KeyValue } from "../../codec/gen/plain.ts";
 import { prefixEnd } from "../../lib/bytes.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Client } from "../client.ts";

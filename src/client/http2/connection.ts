@@ -6,9 +6,9 @@
  */
 
 import type { Socket } from "node:net";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { HpackDecoder } from "../../transport/hpack/decoder.ts";
 import { FrameReader } from "../../transport/http2/frame-reader.ts";
 import { FrameWriter } from "../../transport/http2/frame-writer.ts";

@@ -49,7 +49,7 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
 /** Loads the resolver only for host names; most commands connect to an IP address. */
 async function lookupFor({ address }: Endpoint): Promise<LookupFunction | undefined> {
   if (!("host" in address) || isIP(address.host) !== 0) return undefined;
-  return (await import("../../runtime/lookup-host.ts")).lookupForSocket;
+  return (await import("../../lib/runtime/lookup-host.ts")).lookupForSocket;
 }
 
 function waitForSocket<S extends Socket>(

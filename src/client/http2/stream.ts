@@ -1,7 +1,7 @@
 /** One gRPC call on a connection: request messages, response messages and the final status. */
 
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { parseReason } from "../../errors/reasons.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { parseReason } from "../../codec/errors/reasons.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import type { FrameWriter } from "../../transport/http2/frame-writer.ts";

@@ -1,5 +1,5 @@
 /** The methods of the Auth service. */
-import { Auth } from "../../gen/services.ts";
+import { Auth } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
 export const {

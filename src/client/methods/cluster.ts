@@ -1,5 +1,5 @@
 /** The methods of the Cluster service. */
-import { Cluster } from "../../gen/services.ts";
+import { Cluster } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
 export const { memberAdd, memberRemove, memberUpdate, memberList, memberPromote } = clientMethods(Cluster, [

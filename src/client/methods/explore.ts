@@ -1,5 +1,5 @@
 /** The methods of the Explore service, an etclite extension. */
-import { Explore } from "../../gen/services.ts";
+import { Explore } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
 export const { auditLines, backupState, revisionAt, timesOf } = clientMethods(Explore, [

@@ -1,5 +1,5 @@
 /** The methods of the Lease service. */
-import { Lease } from "../../gen/services.ts";
+import { Lease } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
 export const { leaseGrant, leaseRevoke, leaseKeepAlive, leaseTimeToLive, leaseLeases } = clientMethods(

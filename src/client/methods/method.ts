@@ -1,6 +1,7 @@
 /** Client-side descriptors of gRPC methods. */
+
+import type { PlainMessages } from "../../codec/gen/plain.ts";
 import { type MethodKind, methodsOf, type NameOf, type Service } from "../../codec/services.ts";
-import type { PlainMessages } from "../../gen/plain.ts";
 
 export interface Method<Kind extends MethodKind, Request, Response> {
   readonly kind: Kind;

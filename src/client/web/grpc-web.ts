@@ -7,8 +7,8 @@ import { EmptySchema } from "@bufbuild/protobuf/wkt";
 import { ConnectError, type Transport } from "@connectrpc/connect";
 import { encodeEnvelope } from "@connectrpc/connect/protocol";
 import { createGrpcWebTransport } from "@connectrpc/connect-web";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { parseReason } from "../../errors/reasons.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { parseReason } from "../../codec/errors/reasons.ts";
 
 export interface WebRequest {
   /** The endpoint's base URL. */

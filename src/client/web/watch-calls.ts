@@ -1,6 +1,7 @@
 /** Stands in for a Watch stream where WebSockets are blocked, with one gRPC-web call for each watch. */
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { decode, decodeResponse, encode } from "../../codec/messages.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { watch } from "../methods/watch.ts";
 import { childController } from "../waiting.ts";
 import { grpcWebResponses, type WebRequest } from "./grpc-web.ts";

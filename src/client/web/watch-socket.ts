@@ -1,7 +1,7 @@
 /** A Watch call over the JSON gateway's WebSocket, which unlike gRPC-web can send many requests. */
 import { fromBinary, fromJson, type JsonValue, toBinary, toJsonString } from "@bufbuild/protobuf";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { schemaOf } from "../../codec/messages.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { watch } from "../methods/watch.ts";
 import { statusError, type WebRequest } from "./grpc-web.ts";
 

@@ -2,8 +2,8 @@
  * The channel for browsers. A page cannot see connections, so it uses probe requests instead: an endpoint
  * receives calls only after it has responded to one, and loses its calls when it fails to respond.
  */
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";

@@ -1,8 +1,8 @@
 /** Converts generated-code messages to the plain objects of codec/kv.ts. */
 
-import type * as pb from "../../gen/etcdserverpb/rpc_pb.ts";
-import type * as mvccpb from "../../gen/mvccpb/kv_pb.ts";
 import type { LeaseId } from "../../lib/ids.ts";
+import type * as pb from "../gen/etcdserverpb/rpc_pb.ts";
+import type * as mvccpb from "../gen/mvccpb/kv_pb.ts";
 import type {
   Compare,
   DeleteRangeRequest,

@@ -1,6 +1,6 @@
 /** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
 import { memberAdd, memberPromote, memberRemove } from "../../client/methods/cluster.ts";
-import type { Member } from "../../gen/plain.ts";
+import type { Member } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
 import { type ClusterState, cluster, type MemberState } from "../cluster.ts";

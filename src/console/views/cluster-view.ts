@@ -1,7 +1,7 @@
 /** The cluster overview, which is the console's start page. */
-import { parseReason } from "../../errors/reasons.ts";
-import type { AlarmMember as Alarm } from "../../gen/plain.ts";
-import { AlarmType } from "../../gen/services.ts";
+import { parseReason } from "../../codec/errors/reasons.ts";
+import type { AlarmMember as Alarm } from "../../codec/gen/plain.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import {
   type ClusterState,

@@ -1,11 +1,11 @@
 /**
  * The fault panel of `etclite dev`, a separate bundle that other servers' consoles never load. It calls only the control
- * server (cmd/local/control-server.ts), so it works while the member that served the page is down.
+ * server (cmd/dev/control-server.ts), so it works while the member that served the page is down.
  */
 import { action, h, notify, replace } from "../dom.ts";
 import type { View } from "../view.ts";
 
-/** `MemberStatus` in embed/local/options.ts. */
+/** `MemberStatus` in embed/cluster/options.ts. */
 interface Member {
   readonly name: string;
   readonly endpoint: string;

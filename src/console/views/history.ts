@@ -1,5 +1,5 @@
 /** A key's history: its versions with timestamps, a diff of any two, and a way to restore each. */
-import type { RevisionTime } from "../../gen/plain.ts";
+import type { RevisionTime } from "../../codec/gen/plain.ts";
 import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
 import { h, replace, tableHead } from "../dom.ts";

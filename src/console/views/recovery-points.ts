@@ -1,6 +1,6 @@
 /** Lists the recovery points in the backup target of the member that serves the page. */
 
-import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../gen/plain.ts";
+import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
 import { cluster } from "../cluster.ts";

@@ -1,9 +1,9 @@
 /** The Users view: users, roles and permissions. */
 import * as auth from "../../client/methods/auth.ts";
 import type { Method } from "../../client/methods/method.ts";
+import type { Permission } from "../../codec/gen/plain.ts";
+import { Permission_Type } from "../../codec/gen/services.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import type { Permission } from "../../gen/plain.ts";
-import { Permission_Type } from "../../gen/services.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
 import { binaryOf, bytesOf, displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";

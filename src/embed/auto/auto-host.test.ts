@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { freePort } from "../../../test/support/ports.ts";
+import { freePort } from "../../../test/framework/ports.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { openBootstrapListener } from "./auto-host.ts";

@@ -1,13 +1,14 @@
 /** Runs the state machine of `--initial-cluster-state auto` on a real data directory and network. */
 import { randomBytes } from "node:crypto";
 import { join, resolve } from "node:path";
+import { handleStatus } from "../../api/peer/handlers/join.ts";
+import { statusPath } from "../../api/peer/join-messages.ts";
+import { PeerServer } from "../../api/peer/peer-server.ts";
 import { parseInitialCluster } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
-import { type DataDir, openData } from "../../datadir/open-data.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { handleStatus } from "../../peers/handlers/join.ts";
-import { statusPath } from "../../peers/join-messages.ts";
-import { PeerServer } from "../../peers/peer-server.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { requestTimeoutMs } from "../../replication/log.ts";
 import {
   type AutoHost,
@@ -18,8 +19,7 @@ import { memoryRecord, RecordFile } from "../../replication/raft/auto/bootstrap-
 import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.ts";
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
-import { nodeDisk } from "../../runtime/disk.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
+import { type DataDir, openData } from "../../server/datadir/open-data.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
 import { peerHostCheck } from "../peer-hosts.ts";

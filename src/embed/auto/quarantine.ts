@@ -2,13 +2,13 @@
 import { stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { reserveName } from "../../datadir/data-disks.ts";
-import { resolveDataPaths } from "../../datadir/data-paths.ts";
-import { type FreeBytes, freeOnDisk, spareBytes } from "../../datadir/import-space.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
 import { recordFileNames } from "../../replication/raft/auto/bootstrap-record.ts";
-import { nodeDisk } from "../../runtime/disk.ts";
-import { exists } from "../../runtime/exists.ts";
+import { reserveName } from "../../server/datadir/data-disks.ts";
+import { resolveDataPaths } from "../../server/datadir/data-paths.ts";
+import { type FreeBytes, freeOnDisk, spareBytes } from "../../server/datadir/import-space.ts";
 
 /** Name prefix of quarantine directories. */
 const quarantinePrefix = "lost-";

@@ -8,9 +8,9 @@ import {
   encodeConfChange,
   encodeConfChangeV2,
 } from "../../codec/conf-change-wire.ts";
+import { ConfChangeSchema, ConfChangeV2Schema } from "../../codec/gen/raftpb/raft_pb.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
-import { ConfChangeSchema, ConfChangeV2Schema } from "../../gen/raftpb/raft_pb.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { describeConfig } from "../reconfigure.ts";

@@ -3,24 +3,24 @@
  * checks that they are consistent, and builds Raft's initial state.
  */
 
-import type { Backend } from "../../backend/backend.ts";
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
-import type { Lessor } from "../../lease/lessor.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { finish } from "../../lib/steps.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { computeClusterId, formatId, type Member } from "../../membership/member.ts";
 import type { RaftConfig } from "../../raft/config.ts";
 import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
+import type { Lessor } from "../../state/lease/lessor.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { computeClusterId, formatId, type Member } from "../../state/membership/member.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
-import type { OpenedWal } from "../../wal/open.ts";
-import type { WalFiles } from "../../wal/salvage.ts";
-import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import type { OpenedWal } from "../../storage/wal/open.ts";
+import type { WalFiles } from "../../storage/wal/salvage.ts";
+import type { Wal, WalBatch, WalContents } from "../../storage/wal/wal.ts";
 import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";

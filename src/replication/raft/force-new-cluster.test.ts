@@ -6,9 +6,9 @@ import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type LeaseId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
-import { ConfChangeType } from "../../membership/cluster.ts";
-import { memberToJson } from "../../membership/member.ts";
-import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
+import { ConfChangeType } from "../../state/membership/cluster.ts";
+import { memberToJson } from "../../state/membership/member.ts";
+import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 
 const localId = 1n as MemberId;

@@ -15,9 +15,9 @@ import { type ConfState, type Entry, EntryType, type HardState } from "../../cod
 import type { LeaseId, MemberId, RaftIndex } from "../../lib/ids.ts";
 import { noMember } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
-import { ConfChangeType } from "../../membership/cluster.ts";
-import { memberFromJson, memberToJson } from "../../membership/member.ts";
-import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
+import { ConfChangeType } from "../../state/membership/cluster.ts";
+import { memberFromJson, memberToJson } from "../../state/membership/member.ts";
+import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
 import { firstTerm } from "../initial-members.ts";
 
 export interface ForcedStart {

@@ -1,6 +1,6 @@
 /** A member's IDs and the membership that it starts with. */
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
-import type { Member } from "../../membership/member.ts";
+import type { Member } from "../../state/membership/member.ts";
 
 export interface Identity {
   readonly localId: MemberId;

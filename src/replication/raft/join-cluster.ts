@@ -1,6 +1,6 @@
 /** A joining member fetches the cluster's member list and finds itself in it by its peer URLs. */
 
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { urlsEqual } from "../../lib/host-names.ts";
@@ -14,7 +14,7 @@ import {
   oldestPeer,
   parseVersion,
 } from "../../lib/versions.ts";
-import { compareIds, formatId, type Member } from "../../membership/member.ts";
+import { compareIds, formatId, type Member } from "../../state/membership/member.ts";
 
 /** The requests that a starting member makes before it has joined. */
 export interface ClusterFinder {

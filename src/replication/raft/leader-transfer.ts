@@ -1,13 +1,13 @@
 /** Transfers leadership: on request, before shutdown, and when the leader's disk stalls or is full. */
 
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { formatId } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { formatId } from "../../state/membership/member.ts";
 import type { Timing } from "../log.ts";
 import { longestConnected } from "./connectivity.ts";
 import type { RaftPeers } from "./options.ts";

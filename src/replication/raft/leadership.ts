@@ -3,13 +3,13 @@
  * member can rely on being the leader. Callers decide what that means for reads, leases and proposals.
  */
 
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { noMember, type Term } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { formatId } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { formatId } from "../../state/membership/member.ts";
 import { electionTimeoutMs } from "../log.ts";
 import type { Connectivity } from "./connectivity.ts";
 import type { RaftEnvironment } from "./options.ts";

@@ -4,14 +4,14 @@
  * request, confirmed by a quorum, serves all reads that arrived before it was sent.
  */
 
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { compareBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { RaftLeadership } from "./leadership.ts";
 import type { RaftLoop } from "./raft-loop.ts";

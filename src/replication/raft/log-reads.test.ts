@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { entries, SmallLog, snapshotAt } from "../../wal/testing/small-log.ts";
+import { entries, SmallLog, snapshotAt } from "../../storage/wal/testing/small-log.ts";
 import { LogReads } from "./log-reads.ts";
 
 it("declines an optional read only if the rest of the WAL is larger than the database", async () => {

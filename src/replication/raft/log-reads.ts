@@ -1,10 +1,10 @@
 /** Performs the Raft core's reads of the WAL (`Ready.logReads`), with one cursor for each follower that is catching up. */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatId } from "../../membership/member.ts";
 import type { LogRead, LogReadResult } from "../../raft/log/raft-log.ts";
-import { EntriesGoneError } from "../../wal/entry-runs.ts";
-import type { EntryCursor, Wal } from "../../wal/wal.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { EntriesGoneError } from "../../storage/wal/entry-runs.ts";
+import type { EntryCursor, Wal } from "../../storage/wal/wal.ts";
 
 /** Raft ticks after which an unused cursor and its buffer are released. */
 const idleTicksMax = 50;

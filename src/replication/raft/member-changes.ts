@@ -4,19 +4,19 @@
  */
 
 import type { ConfChange } from "../../codec/conf-change.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { clusterVersion } from "../../lib/versions.ts";
-import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
-import { computeMemberId, formatId, type Member, memberToJson } from "../../membership/member.ts";
-import { rowMismatches } from "../../membership/raft-members.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Proposal } from "../../state/apply/proposal.ts";
+import { type Cluster, ConfChangeType } from "../../state/membership/cluster.ts";
+import { computeMemberId, formatId, type Member, memberToJson } from "../../state/membership/member.ts";
+import { rowMismatches } from "../../state/membership/raft-members.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { sha1 } from "../initial-members.ts";
 import type { LeaderCalls } from "../leader-calls.ts";

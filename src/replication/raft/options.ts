@@ -5,8 +5,8 @@ import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Pause } from "../../lib/steps.ts";
-import type { Member } from "../../membership/member.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { Member } from "../../state/membership/member.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import type { Timing } from "../log.ts";
 import type {

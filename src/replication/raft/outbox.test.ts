@@ -11,7 +11,7 @@ import { freshStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
 import { Proposals } from "../../state/apply/proposal.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { holdMs, sustainedRounds } from "./outbox.ts";
 import { RaftLoop } from "./raft-loop.ts";
 

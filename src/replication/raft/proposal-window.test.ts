@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../test/support/test-server.ts";
+import { startTestServer } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
-import { errors } from "../../errors/table.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -13,7 +13,7 @@ import { freshStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
 import { type Proposal, Proposals } from "../../state/apply/proposal.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { RaftLoop } from "./raft-loop.ts";
 

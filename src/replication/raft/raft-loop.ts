@@ -13,7 +13,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { ProposalQueue } from "../proposal-queue.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { LogReads } from "./log-reads.ts";

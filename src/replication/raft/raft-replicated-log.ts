@@ -1,19 +1,19 @@
 /** `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state machine. */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import type { Member } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { Member } from "../../state/membership/member.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { LeaderCalls } from "../leader-calls.ts";
 import {
   electionTimeoutMs,
@@ -279,7 +279,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   async readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader> {
-    const { LogFollower } = await import("../../wal/log-follower.ts");
+    const { LogFollower } = await import("../../storage/wal/log-follower.ts");
     return LogFollower.open(this.#options.wal, after, tail);
   }
 

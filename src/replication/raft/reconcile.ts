@@ -2,19 +2,20 @@
  * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools alike.
  * docs/operations/corruption.md has the table of cases.
  */
-import type { Backend, BackendPosition } from "../../backend/backend.ts";
+
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { emptyConfState, type HardState, type LogPosition } from "../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import { membershipBuckets } from "../../membership/cluster.ts";
-import { storedConfState } from "../../membership/conf-state-row.ts";
-import { computeClusterId, memberFromRow } from "../../membership/member.ts";
-import { jumpRevisions } from "../../mvcc/types.ts";
+import { membershipBuckets } from "../../state/membership/cluster.ts";
+import { storedConfState } from "../../state/membership/conf-state-row.ts";
+import { computeClusterId, memberFromRow } from "../../state/membership/member.ts";
+import { jumpRevisions } from "../../state/mvcc/types.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
-import { type OpenedWal, walExists } from "../../wal/open.ts";
+import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
+import { type OpenedWal, walExists } from "../../storage/wal/open.ts";
 import {
   isUnreadable,
   type ReplacementLog,
@@ -22,8 +23,8 @@ import {
   type SalvagedLog,
   salvageWal,
   type WalFiles,
-} from "../../wal/salvage.ts";
-import { type WalContents, WalCorruptError } from "../../wal/wal.ts";
+} from "../../storage/wal/salvage.ts";
+import { type WalContents, WalCorruptError } from "../../storage/wal/wal.ts";
 import { sha1 } from "../initial-members.ts";
 import { membersAfter } from "./force-new-cluster.ts";
 

@@ -1,6 +1,7 @@
 /** Reports a member's recovery from a lost WAL tail (raft/recovery.ts): in the server log, in metrics and as a health problem. */
-import { formatId } from "../../membership/member.ts";
+
 import type { RawNode } from "../../raft/raw-node.ts";
+import { formatId } from "../../state/membership/member.ts";
 import { requestTimeoutMs } from "../log.ts";
 import type { RaftEnvironment } from "./options.ts";
 

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { BackendCorruptError, BackendIoError } from "../../backend/errors.ts";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { toBinary } from "../../codec/messages.ts";
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
-import { compaction } from "../../requests/kv/compaction.ts";
+import { compaction } from "../../state/requests/kv/compaction.ts";
+import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { Replay } from "./replay.ts";
 
 const diskFull = new BackendIoError("store", "disk is full", true);

@@ -2,23 +2,24 @@
  * Feeds committed Raft entries to the state machine of an offline store. A restore uses this to roll a snapshot
  * forward to the recovery point. There are no clients or peers, and leases do not expire.
  */
-import type { Backend, BackendPosition } from "../../backend/backend.ts";
+
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
-import { minLeaseTtlSeconds } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { finish } from "../../lib/steps.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { createServerMetrics } from "../../metrics/server-metrics.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
+import { minLeaseTtlSeconds } from "../../state/lease/lessor.ts";
 import { openState } from "../../state/load-state.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { createServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { type EntrySource, StateMachine, type StateMachineSettings } from "../../state/state-machine.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
 
 export interface ReplayOptions {
   /** Contains the state up to some applied index. The caller closes it. */

@@ -8,7 +8,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatId } from "../../membership/member.ts";
+import { formatId } from "../../state/membership/member.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { RaftPeers } from "./options.ts";
 

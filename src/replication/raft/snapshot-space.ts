@@ -1,7 +1,8 @@
 /** Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred. */
-import { isStoreFull } from "../../backend/errors.ts";
+
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import { isStoreFull } from "../../storage/backend/errors.ts";
 import type { RaftEnvironment } from "./options.ts";
 
 /** Space that a snapshot leaves for the WAL and SQLite's own files. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../test/support/test-server.ts";
+import { startTestServer } from "../../../test/framework/test-server.ts";
 import type { MemberId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { Staleness } from "./staleness.ts";

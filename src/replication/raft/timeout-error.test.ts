@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
-import { Cluster, ConfChangeType } from "../../membership/cluster.ts";
-import { memberToJson } from "../../membership/member.ts";
+import { Cluster, ConfChangeType } from "../../state/membership/cluster.ts";
+import { memberToJson } from "../../state/membership/member.ts";
 import { timeoutError } from "./timeout-error.ts";
 
 const ids = [1n, 2n, 3n] as MemberId[];

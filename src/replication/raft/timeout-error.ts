@@ -1,9 +1,9 @@
 /** Chooses the error for a proposal that timed out. Like etcd, it guesses the likely cause. */
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import type { Cluster } from "../../membership/cluster.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
 import { type Connectivity, countConnectedSince, isConnectedSince } from "./connectivity.ts";
 
 export interface TimeoutContext {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, startTestServer } from "../../../test/support/test-server.ts";
-import { errors } from "../../errors/table.ts";
+import { newWal, startTestServer } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
 function setUp() {

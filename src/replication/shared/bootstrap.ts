@@ -1,8 +1,8 @@
 /** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
 
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
+import { formatId, type Member } from "../../state/membership/member.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import { firstTerm } from "../initial-members.ts";
 import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";

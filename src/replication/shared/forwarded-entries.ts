@@ -10,17 +10,17 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { noMember } from "../../lib/ids.ts";
 import { decodeUtf8 } from "../../lib/utf8.ts";
 import { parseVersion } from "../../lib/versions.ts";
-import { ConfChangeType, everyMember } from "../../membership/cluster.ts";
-import { memberFromJson } from "../../membership/member.ts";
-import { checkPutRequest, checkRange } from "../../mvcc/check/check-request.ts";
-import { checkTxn } from "../../mvcc/check/check-txn.ts";
-import { kindOf } from "../../requests/all-kinds.ts";
-import { detectDowngrade } from "../../requests/cluster/detect-downgrade.ts";
-import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
-import { put } from "../../requests/kv/put.ts";
-import { range } from "../../requests/kv/range.ts";
-import { restoreJump, revisionJump } from "../../requests/kv/revision-jump.ts";
-import { txn } from "../../requests/kv/txn.ts";
+import { ConfChangeType, everyMember } from "../../state/membership/cluster.ts";
+import { memberFromJson } from "../../state/membership/member.ts";
+import { checkPutRequest, checkRange } from "../../state/mvcc/check/check-request.ts";
+import { checkTxn } from "../../state/mvcc/check/check-txn.ts";
+import { kindOf } from "../../state/requests/all-kinds.ts";
+import { detectDowngrade } from "../../state/requests/cluster/detect-downgrade.ts";
+import { clusterVersionSet } from "../../state/requests/cluster/version-set.ts";
+import { put } from "../../state/requests/kv/put.ts";
+import { range } from "../../state/requests/kv/range.ts";
+import { restoreJump, revisionJump } from "../../state/requests/kv/revision-jump.ts";
+import { txn } from "../../state/requests/kv/txn.ts";
 
 /** Revisions are exact only below 2^53. */
 const lostRevisionMax = 2n ** 52n;

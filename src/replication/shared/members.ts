@@ -1,22 +1,22 @@
 /** Membership on a shared log. The member list only holds the addresses of peers, so no change needs a quorum. */
 
-import type { Backend } from "../../backend/backend.ts";
 import type { ConfChange } from "../../codec/conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
 import { decodeUtf8, encodeUtf8 } from "../../lib/utf8.ts";
+import type { Proposals } from "../../state/apply/proposal.ts";
 import {
   Cluster,
   ConfChangeType,
   departureContext,
   everyMember,
   membershipBuckets,
-} from "../../membership/cluster.ts";
-import { compareIds, type Member, memberToJson } from "../../membership/member.ts";
-import type { Proposals } from "../../state/apply/proposal.ts";
+} from "../../state/membership/cluster.ts";
+import { compareIds, type Member, memberToJson } from "../../state/membership/member.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 import type { Reconfiguration } from "../log.ts";
 import { emptyEntry } from "./record.ts";
 

@@ -1,19 +1,19 @@
 /** `ReplicatedLog` on an external store: connects a `LogNode` to the store, the peers and the state machine. */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { departureContext } from "../../membership/cluster.ts";
-import { formatId } from "../../membership/member.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { Proposal } from "../../state/apply/proposal.ts";
+import { departureContext } from "../../state/membership/cluster.ts";
+import { formatId } from "../../state/membership/member.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import {
   electionTimeoutMs,

@@ -1,8 +1,6 @@
 /** The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts from the newest. */
 
-import { BboltCorruptError } from "../../bbolt/format.ts";
-import { receiveDatabase, type TemporaryDatabase } from "../../bbolt/receive-database.ts";
-import { AlarmType } from "../../gen/services.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
@@ -12,6 +10,8 @@ import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts"
 import { fillNextStore, type NextStoreOptions } from "../../state/snapshot/next-store.ts";
 import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-spool.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
+import { BboltCorruptError } from "../../storage/bbolt/format.ts";
+import { receiveDatabase, type TemporaryDatabase } from "../../storage/bbolt/receive-database.ts";
 import type { LogStore, StoredSnapshot } from "./log-store.ts";
 import type { SharedLogMetrics } from "./metrics.ts";
 import { addChecksum, checksumBytes, corrupt, verifyChecksum } from "./record.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { errors } from "../../codec/errors/table.ts";
 import { encode } from "../../codec/messages.ts";
-import { errors } from "../../errors/table.ts";
-import { put } from "../../requests/kv/put.ts";
-import type { ProposedRequest, RequestOrigin } from "../../requests/request-kind.ts";
+import { put } from "../../state/requests/kv/put.ts";
+import type { ProposedRequest, RequestOrigin } from "../../state/requests/request-kind.ts";
 import { AuditLog } from "./audit-log.ts";
 
 const origin: RequestOrigin = {

@@ -8,11 +8,11 @@
  */
 
 import type { DescMessage } from "@bufbuild/protobuf";
+import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../codec/gen/services.ts";
 import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf } from "../../codec/services.ts";
-import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../gen/services.ts";
-import type { ProposedRequest, RequestKind, RequestOrigin } from "../../requests/request-kind.ts";
+import type { ProposedRequest, RequestKind, RequestOrigin } from "../../state/requests/request-kind.ts";
 import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-json.ts";

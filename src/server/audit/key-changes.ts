@@ -8,7 +8,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/kv.ts";
-import type { ChangeList } from "../../requests/request-kind.ts";
+import type { ChangeList } from "../../state/requests/request-kind.ts";
 import { binaryKeyJson, keyJson } from "./json-text.ts";
 
 /** Maximum number of changes per line. The number of omitted changes is appended. */

@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { startTestServer, type TestServer } from "../../../test/support/test-server.ts";
-import type { Caller } from "../../auth/caller.ts";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { encodeLeaseId } from "../../codec/lease.ts";
-import { emptyPutRequest } from "../../codec/put.ts";
-import { errors } from "../../errors/table.ts";
+import { startTestServer, type TestServer } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
 import {
   AlarmRequest_AlarmAction,
   AlarmRequestSchema,
   AlarmType,
   PutRequestSchema,
-} from "../../gen/etcdserverpb/rpc_pb.ts";
+} from "../../codec/gen/etcdserverpb/rpc_pb.ts";
+import { encodeLeaseId } from "../../codec/lease.ts";
+import { emptyPutRequest } from "../../codec/put.ts";
 import type { LeaseId } from "../../lib/ids.ts";
-import { requestKinds } from "../../requests/all-kinds.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { Caller } from "../../state/auth/caller.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { enableAuthAtStartup, RootWithoutPasswordError } from "./enable-at-startup.ts";
 import { FakeTokens, fakeAuthentication } from "./testing/fake-tokens.ts";
 

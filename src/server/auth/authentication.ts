@@ -1,10 +1,11 @@
 /** The server's authentication component: the replicated users and roles, plus the token provider. */
-import type { AuthState } from "../../auth/auth-state.ts";
-import type { TokenIdentity } from "../../auth/caller.ts";
-import { type Caller, rootName } from "../../auth/caller.ts";
-import { errors } from "../../errors/table.ts";
+
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { AuthState } from "../../state/auth/auth-state.ts";
+import type { TokenIdentity } from "../../state/auth/caller.ts";
+import { type Caller, rootName } from "../../state/auth/caller.ts";
 import { OpenStreams } from "./open-streams.ts";
 import type { PasswordHasher, TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
 

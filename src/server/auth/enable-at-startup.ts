@@ -3,14 +3,14 @@
  * concurrently; the first to add the root user determines its password.
  */
 
-import { rootName } from "../../auth/caller.ts";
+import { type EtcdError, hasReason } from "../../codec/errors/etcd-error.ts";
 import type { MessageInit, MessageName } from "../../codec/messages.ts";
-import { type EtcdError, hasReason } from "../../errors/etcd-error.ts";
-import { authEnable } from "../../requests/auth/enable.ts";
-import { authUserAdd } from "../../requests/auth/user-add.ts";
-import { authUserGrantRole } from "../../requests/auth/user-grant-role.ts";
-import { type MessageKind, proposalOf } from "../../requests/message-kind.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import { rootName } from "../../state/auth/caller.ts";
+import { authEnable } from "../../state/requests/auth/enable.ts";
+import { authUserAdd } from "../../state/requests/auth/user-add.ts";
+import { authUserGrantRole } from "../../state/requests/auth/user-grant-role.ts";
+import { type MessageKind, proposalOf } from "../../state/requests/message-kind.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { Authentication } from "./authentication.ts";
 
 export interface EnablingServer {

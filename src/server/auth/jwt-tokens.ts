@@ -5,11 +5,11 @@
  * Unlike etcd, etclite reloads the keys when their files change and caches verified tokens.
  */
 import { type JWTPayload, errors as joseErrors, jwtVerify, SignJWT } from "jose";
-import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { parseGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { WorkSlots } from "../work-slots.ts";
 import { isSignMethod, type JwtKeySettings, type JwtKeys, loadJwtKeys } from "./jwt-keys.ts";
 import {

@@ -2,7 +2,7 @@
  * Tracks this member's long-running calls by user, so that a permission change rechecks only the calls that
  * it affects.
  */
-import type { AuthState } from "../../auth/auth-state.ts";
+import type { AuthState } from "../../state/auth/auth-state.ts";
 
 interface UserStreams {
   /**

@@ -1,5 +1,5 @@
 /** Creates the token provider that `--auth-token` selects. */
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { PresharedSecret, PresharedToken } from "./preshared-token.ts";
 import { SimpleTokens, type SimpleTokensOptions, ttlMsOf } from "./simple-tokens.ts";
 import { type KeyFiles, parseTokenOptions, TokenOptionsError } from "./token-options.ts";

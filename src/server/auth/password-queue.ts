@@ -5,11 +5,11 @@
  * Identical concurrent jobs are coalesced: when a thousand clients of one user reconnect after an outage,
  * their password is verified once.
  */
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { PasswordThread, PasswordWork } from "../../runtime/password-thread.ts";
+import type { PasswordThread, PasswordWork } from "../../lib/runtime/password-thread.ts";
 import { type PasswordPath, PasswordScheduler } from "./password-scheduler.ts";
 import type { PasswordHasher, PasswordJobContext } from "./token-provider.ts";
 

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { AuthState, authBuckets } from "../../auth/auth-state.ts";
-import { addRole, grantPermission } from "../../auth/roles.ts";
-import { addUser, changePassword, deleteUser, grantRole, revokeRole } from "../../auth/users.ts";
-import type { BinaryKey, MetaChange } from "../../backend/backend.ts";
 import { PermissionType } from "../../codec/auth-row.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
+import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
+import { addRole, grantPermission } from "../../state/auth/roles.ts";
+import { addUser, changePassword, deleteUser, grantRole, revokeRole } from "../../state/auth/users.ts";
+import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
 import { openTokens } from "./open-tokens.ts";
 import { MemoryFiles } from "./testing/memory-files.ts";
 import type { TokenProvider } from "./token-provider.ts";

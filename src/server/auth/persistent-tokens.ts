@@ -1,11 +1,11 @@
 /**
  * `--auth-token-persistent`: a signed token stays valid until it expires, its user is deleted or the password
  * changes, regardless of other changes to users and roles. Permissions are always taken from the current
- * state. See src/auth/DESIGN.md for the rationale.
+ * state. See src/state/auth/DESIGN.md for the rationale.
  */
 import { createHash } from "node:crypto";
-import type { AuthState } from "../../auth/auth-state.ts";
-import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
+import type { AuthState } from "../../state/auth/auth-state.ts";
+import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import type { JwtIdentity, JwtTokens } from "./jwt-tokens.ts";
 import type { TokenHost, TokenProvider } from "./token-provider.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { AuthState } from "../../auth/auth-state.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
+import { AuthState } from "../../state/auth/auth-state.ts";
 import { openTokens } from "./open-tokens.ts";
 import { MemoryFiles } from "./testing/memory-files.ts";
 

@@ -3,8 +3,8 @@
  * itself a token that authenticates as root. Users with passwords still get simple tokens.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
-import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 

@@ -3,9 +3,9 @@
  * those unused for `--auth-token-ttl`.
  */
 
-import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import type { TokenHost, TokenProvider } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";

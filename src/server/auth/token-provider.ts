@@ -2,9 +2,10 @@
  * Interfaces for issuing and verifying tokens: simple tokens that members store, or self-contained signed
  * tokens (JWT).
  */
-import type { AuthState } from "../../auth/auth-state.ts";
-import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
+
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import type { AuthState } from "../../state/auth/auth-state.ts";
+import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 
 export interface TokenProvider {
   /**

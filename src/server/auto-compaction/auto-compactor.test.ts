@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { startPeriodicCompactor, startRevisionCompactor } from "./auto-compactor.ts";

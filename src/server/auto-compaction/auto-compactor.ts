@@ -3,8 +3,8 @@
  * Followers keep sampling revisions, so that a new leader immediately knows which are old enough.
  */
 
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { AutoCompaction } from "../../config/config.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";

@@ -7,7 +7,7 @@
  * History is compacted by halves because a synced watcher needs none, and one that reconnects quickly needs
  * only the most recent part.
  */
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";

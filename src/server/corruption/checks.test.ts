@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { MemberId, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import type { RevisionHash } from "../../state/mvcc/types.ts";
 import { type CompactionHash, CompactionHashes } from "../../state/store/compaction-hashes.ts";
 import type { PeerHash } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";

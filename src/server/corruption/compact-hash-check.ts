@@ -5,7 +5,7 @@
  */
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { compareIds, formatId } from "../../membership/member.ts";
+import { compareIds, formatId } from "../../state/membership/member.ts";
 import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
 import { type ComparedHashes, compareHashes } from "./compare-hashes.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";

@@ -1,7 +1,7 @@
 /** Identifies corrupt members by comparing their hashes. */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import type { RevisionHash } from "../../state/mvcc/types.ts";
 import type { PeerHashResult } from "./peer-hashes.ts";
 
 export interface ComparedHashes {

@@ -1,15 +1,15 @@
 /** Schedules the corruption checks and acts on their results. */
 
-import { AlarmType } from "../../gen/services.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatId } from "../../membership/member.ts";
 import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import type { AutoSettings } from "../../replication/raft/auto/protocol.ts";
-import { alarmChange } from "../../requests/alarm/alarm.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { alarmChange } from "../../state/requests/alarm/alarm.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerQueries } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";

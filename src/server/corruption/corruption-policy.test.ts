@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Backend, CorruptionRecord } from "../../backend/backend.ts";
-import { BackendCorruptError } from "../../backend/errors.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import type { Member } from "../../membership/member.ts";
+import type { Member } from "../../state/membership/member.ts";
+import type { Backend, CorruptionRecord } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { CorruptionPolicy } from "./corruption-policy.ts";
 
 const badRow = new BackendCorruptError("db", "row 3", "a value fails its checksum");

@@ -7,23 +7,24 @@
  * the log, must reach the same outcome. Only a single member may reject an entry, and only after it has recorded that durably.
  * A member with peers waits, and `leave.ts` decides whether it leaves.
  */
+
+import { CorruptionError, EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { retryDelayMs, transientMsMax } from "../../lib/runtime/confirm-read.ts";
+import type { Pause } from "../../lib/steps.ts";
+import type { EntryRejections } from "../../state/apply/apply-context.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { MvccStore } from "../../state/mvcc/store.ts";
 import {
   type Backend,
   type CorruptionJournal,
   type CorruptionRecord,
   type Retry,
   storedAlarm,
-} from "../../backend/backend.ts";
-import type { BackendCorruptError } from "../../backend/errors.ts";
-import { CorruptionError, EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import type { Pause } from "../../lib/steps.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import type { MvccStore } from "../../mvcc/store.ts";
-import { retryDelayMs, transientMsMax } from "../../runtime/confirm-read.ts";
-import type { EntryRejections } from "../../state/apply/apply-context.ts";
+} from "../../storage/backend/backend.ts";
+import type { BackendCorruptError } from "../../storage/backend/errors.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;

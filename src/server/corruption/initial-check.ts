@@ -1,12 +1,12 @@
 /** Before a restarted member serves clients, it compares its hash with its peers' at its current revision. */
 
-import { EtcdError, isCorruption } from "../../errors/etcd-error.ts";
-import type { ErrorReason } from "../../errors/reasons.ts";
+import { EtcdError, isCorruption } from "../../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../../codec/errors/reasons.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields } from "../../lib/logger.ts";
-import { formatId } from "../../membership/member.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import { formatId } from "../../state/membership/member.ts";
+import type { RevisionHash } from "../../state/mvcc/types.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
 /** etcd's log messages for peers that could not be compared. */

@@ -7,9 +7,9 @@
  */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { formatId, type Member } from "../../membership/member.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../state/membership/member.ts";
 import { corruptDataProblem } from "../members/member-report.ts";
 import type { PeerQueries } from "../peers.ts";
 

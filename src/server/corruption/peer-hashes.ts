@@ -3,9 +3,9 @@
 import { toError } from "../../lib/caught.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { formatId, type Member } from "../../membership/member.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../state/membership/member.ts";
+import type { RevisionHash } from "../../state/mvcc/types.ts";
 import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
 import type { PeerHash, Peers } from "../peers.ts";
 

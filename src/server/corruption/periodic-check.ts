@@ -1,7 +1,7 @@
 /** The leader compares the hashes of all members' current data (`--corrupt-check-time`). */
 import type { MemberId } from "../../lib/ids.ts";
-import { formatId } from "../../membership/member.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import { formatId } from "../../state/membership/member.ts";
+import type { RevisionHash } from "../../state/mvcc/types.ts";
 import { compareHashes } from "./compare-hashes.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 

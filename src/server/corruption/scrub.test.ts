@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, testSettings } from "../../../test/support/test-server.ts";
+import { startTestServer, testSettings } from "../../../test/framework/test-server.ts";
 
 describe("members with --initial-cluster-state auto", () => {
   it("scrub their data soon after startup, and then once a day", async () => {

@@ -1,12 +1,13 @@
 /** Hashes of this member's store, for clients (Hash and HashKV) and for peers. */
-import { authBuckets } from "../../auth/auth-state.ts";
-import { leaseBucket } from "../../lease/lessor.ts";
+
 import type { Clock } from "../../lib/clock.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
-import { membershipBuckets } from "../../membership/cluster.ts";
-import { metaBucket } from "../../membership/conf-state-row.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import { alarmBucket } from "../../requests/alarm/alarms.ts";
+import { authBuckets } from "../../state/auth/auth-state.ts";
+import { leaseBucket } from "../../state/lease/lessor.ts";
+import { membershipBuckets } from "../../state/membership/cluster.ts";
+import { metaBucket } from "../../state/membership/conf-state-row.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
+import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerHash } from "../peers.ts";
 

@@ -1,14 +1,14 @@
 /** Lease requests that only the leader can serve: forwards them to the leader, and serves those that peers forward. */
 
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
-import type { Member } from "../../membership/member.ts";
 import type { LeaderCalls } from "../../replication/leader-calls.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import { linearize } from "../../replication/log.ts";
+import type { Member } from "../../state/membership/member.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";

@@ -3,20 +3,21 @@
  * forwarded to another leader, because this member's deadlines are valid only while it is the leader. A leader that was paused
  * would otherwise revoke leases that its successor keeps alive (etcd issue 15247).
  */
+
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { encodeLeaseCheckpointRequest, encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
-import type { Lessor } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replication/log.ts";
-import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
-import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
+import type { Lessor } from "../../state/lease/lessor.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
+import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
+import { leaseRevoke } from "../../state/requests/lease/lease-revoke.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { Authentication } from "../auth/authentication.ts";
 import type { Proposer } from "../propose/proposer.ts";
 import { LeaseClock } from "./lease-clock.ts";

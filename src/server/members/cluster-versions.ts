@@ -15,13 +15,13 @@ import {
   minClusterVersion,
   parseVersion,
 } from "../../lib/versions.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import { formatId, type Member } from "../../membership/member.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
-import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
-import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
-import { proposalOf } from "../../requests/message-kind.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../state/membership/member.ts";
+import { downgradeInfoSet } from "../../state/requests/cluster/downgrade-info-set.ts";
+import { clusterVersionSet } from "../../state/requests/cluster/version-set.ts";
+import { proposalOf } from "../../state/requests/message-kind.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { PeerQueries } from "../peers.ts";
 
 /** Interval between checks of the cluster version. */

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../test/support/test-server.ts";
-import { AuthState } from "../../auth/auth-state.ts";
-import { Lessor } from "../../lease/lessor.ts";
+import { startTestServer } from "../../../test/framework/test-server.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
-import { Alarms } from "../../requests/alarm/alarms.ts";
-import { detectDowngrade } from "../../requests/cluster/detect-downgrade.ts";
-import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
-import { proposalOf } from "../../requests/message-kind.ts";
+import { AuthState } from "../../state/auth/auth-state.ts";
+import { Lessor } from "../../state/lease/lessor.ts";
 import { loadState } from "../../state/load-state.ts";
+import { Cluster, membershipBuckets } from "../../state/membership/cluster.ts";
+import { Alarms } from "../../state/requests/alarm/alarms.ts";
+import { detectDowngrade } from "../../state/requests/cluster/detect-downgrade.ts";
+import { clusterVersionSet } from "../../state/requests/cluster/version-set.ts";
+import { proposalOf } from "../../state/requests/message-kind.ts";
 
 const tooOld = /^invalid downgrade; server version is lower than determined cluster version/;
 

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
-import { Cluster } from "../../membership/cluster.ts";
-import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
+import { Cluster } from "../../state/membership/cluster.ts";
+import { downgradeInfoSet } from "../../state/requests/cluster/downgrade-info-set.ts";
 import { ClusterVersions } from "./cluster-versions.ts";
 
 /** Milliseconds until a single-member leader that already runs the target version ends the downgrade. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, testSettings } from "../../../test/support/test-server.ts";
-import { errors } from "../../errors/table.ts";
+import { startTestServer, testSettings } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { RaftServerSettings } from "../raft-server.ts";
 
 async function started(settings: Partial<RaftServerSettings> = {}) {

@@ -4,15 +4,15 @@
  * The older members end the downgrade when no newer member is left.
  */
 
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, type MinorVersion, parseVersion } from "../../lib/versions.ts";
-import type { Cluster } from "../../membership/cluster.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import { linearize } from "../../replication/log.ts";
-import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
-import { proposalOf } from "../../requests/message-kind.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import { downgradeInfoSet } from "../../state/requests/cluster/downgrade-info-set.ts";
+import { proposalOf } from "../../state/requests/message-kind.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 
 export interface DowngradesOptions {
   readonly cluster: Cluster;

@@ -3,14 +3,14 @@
  * reach only this one, as a browser behind a tunnel can: etcd's Defragment and MoveLeader must be sent to the member that does the work.
  */
 import { encodeCompactionRequest } from "../../codec/compaction.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
-import { compaction } from "../../requests/kv/compaction.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
+import { compaction } from "../../state/requests/kv/compaction.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { LeaseManager } from "../leases/lease-manager.ts";

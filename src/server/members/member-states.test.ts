@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import type { Member } from "../../membership/member.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { Member } from "../../state/membership/member.ts";
 import type { MemberReport } from "./member-report.ts";
 import { MemberStates } from "./member-states.ts";
 

@@ -5,8 +5,8 @@
 
 import { messageOf } from "../../lib/caught.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import type { Member } from "../../membership/member.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { Member } from "../../state/membership/member.ts";
 import type { AuditLog } from "../audit/audit-log.ts";
 import { currentLines } from "../audit/timelines.ts";
 import type { PeerQueries } from "../peers.ts";

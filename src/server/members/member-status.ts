@@ -1,8 +1,9 @@
 /** This member's versions, alarms and status. */
+
+import { errors } from "../../codec/errors/table.ts";
+import type { AlarmMember } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import { create } from "../../codec/messages.ts";
-import { errors } from "../../errors/table.ts";
-import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
-import { AlarmType } from "../../gen/services.ts";
 import { noMember } from "../../lib/ids.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../../lib/versions.ts";
 import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";

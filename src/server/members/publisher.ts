@@ -1,9 +1,10 @@
 /** Publishes this member's name and client URLs through the log, retrying until it succeeds. */
-import { formatId } from "../../membership/member.ts";
+
 import { electionTimeoutMs, requestTimeoutMs } from "../../replication/log.ts";
-import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
-import { proposalOf } from "../../requests/message-kind.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { clusterMemberAttrSet } from "../../state/requests/cluster/member-attr-set.ts";
+import { proposalOf } from "../../state/requests/message-kind.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { EtcdServerOptions } from "../server-options.ts";
 
 export interface Publisher {

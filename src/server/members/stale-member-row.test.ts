@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../test/support/test-server.ts";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
+import { startTestServer } from "../../../test/framework/test-server.ts";
 import { decodeConfChange } from "../../codec/conf-change-wire.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
@@ -10,7 +8,9 @@ import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } fr
 import { finish } from "../../lib/steps.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { decodeUtf8 } from "../../lib/utf8.ts";
-import type { Wal, WalBatch } from "../../wal/wal.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import type { Wal, WalBatch } from "../../storage/wal/wal.ts";
 
 const localId = 10n as MemberId;
 const row = (isLearner: boolean) =>

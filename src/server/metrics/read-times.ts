@@ -2,15 +2,15 @@
  * Records the latency of reads that bypass the Raft log, in metrics and, for slow reads, in the server log.
  */
 
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { RangeRequest, TxnRequest, TxnResponse } from "../../codec/kv.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { IterationClock } from "../../lib/iteration-clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter, Histogram } from "../../lib/metrics.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import { range, rangeText } from "../../requests/kv/range.ts";
-import { countTxn, txnText } from "../../requests/kv/txn.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
+import { range, rangeText } from "../../state/requests/kv/range.ts";
+import { countTxn, txnText } from "../../state/requests/kv/txn.ts";
 import { type SlowTraces, traceAfterMs } from "./slow-traces.ts";
 
 export interface ReadTimesOptions {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createLogger } from "../../lib/logger.ts";
-import { requestKinds } from "../../requests/all-kinds.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
 import { SlowTraces } from "./slow-traces.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);

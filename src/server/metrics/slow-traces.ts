@@ -7,7 +7,7 @@ import type { RangeRequest, TxnResponse } from "../../codec/kv.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ProposedRequest, RequestAttributes } from "../../requests/request-kind.ts";
+import type { ProposedRequest, RequestAttributes } from "../../state/requests/request-kind.ts";
 
 /** etcd's threshold, which is not configurable. */
 export const traceAfterMs = 100;

@@ -2,13 +2,14 @@
  * Rejects a deletion whose tombstones the disk cannot take, because it would block the compaction that frees the space. This happens
  * only if other files, or the writes of a leader with a larger disk, have used the space that the backend keeps for deletions.
  */
-import { headroomBytesMin } from "../../backend/backend.ts";
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { DeleteRangeRequest } from "../../codec/kv.ts";
 import { emptyRangeRequest } from "../../codec/range.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import { headroomBytesMin } from "../../storage/backend/backend.ts";
 import type { Proposer } from "./proposer.ts";
 
 /** Left for the WAL and for the compaction. */

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, startTestServer, testSettings } from "../../../test/support/test-server.ts";
-import { errors } from "../../errors/table.ts";
-import { putRequest } from "../../mvcc/testing/requests.ts";
-import { requestKinds } from "../../requests/all-kinds.ts";
-import type { Wal } from "../../wal/wal.ts";
+import { newWal, startTestServer, testSettings } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { putRequest } from "../../state/mvcc/testing/requests.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 
 const large = new Uint8Array(1024 * 1024);
 

@@ -2,8 +2,8 @@
  * Admission control for large client writes. Only a few are proposed at a time. The request timeout of a waiting write has not
  * started, so a burst takes longer instead of failing, and small writes do not queue behind it.
  */
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 
 const MiB = 1024 * 1024;

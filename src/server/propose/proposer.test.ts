@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, startTestServer } from "../../../test/support/test-server.ts";
-import { errors } from "../../errors/table.ts";
-import { requestKinds } from "../../requests/all-kinds.ts";
-import type { Wal } from "../../wal/wal.ts";
+import { newWal, startTestServer } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 
 describe("proposals that time out", () => {
   it("are failed in batches, so that the event loop is not blocked", async () => {

@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { startTestServer, type TestServer, testSettings } from "../../../test/support/test-server.ts";
-import type { PutRequest, TxnRequest } from "../../codec/kv.ts";
-import { errors } from "../../errors/table.ts";
+import { startTestServer, type TestServer, testSettings } from "../../../test/framework/test-server.ts";
+import { errors } from "../../codec/errors/table.ts";
 import {
   AlarmRequest_AlarmAction as Action,
   AlarmRequestSchema,
   AlarmType,
   DeleteRangeRequestSchema,
-} from "../../gen/etcdserverpb/rpc_pb.ts";
+} from "../../codec/gen/etcdserverpb/rpc_pb.ts";
+import type { PutRequest, TxnRequest } from "../../codec/kv.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { requestKinds } from "../../requests/all-kinds.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
 import { quotaBytes } from "../server-options.ts";
 import { SpaceQuota } from "./space-quota.ts";
 

@@ -6,14 +6,15 @@
  * reuses or releases free space before its files exceed the quota, so that space is available without
  * defragmentation. Request costs are estimated as in etcd.
  */
-import type { BackendSizes } from "../../backend/backend.ts";
-import { errors } from "../../errors/table.ts";
-import { AlarmType } from "../../gen/services.ts";
+
+import { errors } from "../../codec/errors/table.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { alarmChange } from "../../requests/alarm/alarm.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import { alarmChange } from "../../state/requests/alarm/alarm.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
+import type { BackendSizes } from "../../storage/backend/backend.ts";
 
 export interface SpaceQuotaOptions {
   /** A negative value disables the quota. */

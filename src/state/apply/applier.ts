@@ -3,18 +3,18 @@
  * entries, never from a clock. The logic of each request type is in `requests`.
  */
 
-import type { Caller } from "../../auth/caller.ts";
-import { BackendCorruptError } from "../../backend/errors.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { AlarmType } from "../../codec/gen/services.ts";
 import { decodeRaftRequest, type RequestHeader } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
-import { AlarmType } from "../../gen/services.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
-import { kindOf } from "../../requests/all-kinds.ts";
-import { fromV2 } from "../../requests/from-v2.ts";
-import type { EntryPosition, Outcome, ProposedRequest } from "../../requests/request-kind.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { Caller } from "../auth/caller.ts";
+import { kindOf } from "../requests/all-kinds.ts";
+import { fromV2 } from "../requests/from-v2.ts";
+import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { Proposal } from "./proposal.ts";

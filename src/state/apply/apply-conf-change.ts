@@ -1,11 +1,11 @@
 /** Applies membership changes. The Raft configuration and the cluster state are updated atomically. */
 
 import { decodeConfChange, decodeConfChangeV2 } from "../../codec/conf-change-wire.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
 import { noMember } from "../../lib/ids.ts";
-import type { MemberChange } from "../../membership/cluster.ts";
-import { confStateRow } from "../../membership/conf-state-row.ts";
+import type { MemberChange } from "../membership/cluster.ts";
+import { confStateRow } from "../membership/conf-state-row.ts";
 import type { MembershipContext } from "./apply-context.ts";
 
 /** Applies a configuration change entry. */

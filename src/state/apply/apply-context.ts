@@ -1,13 +1,14 @@
 /** The state that applying an entry may modify, and the callbacks that it may invoke. */
-import type { BackendCorruptError } from "../../backend/errors.ts";
+
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import type { Pause } from "../../lib/steps.ts";
-import type { KeyValueStore } from "../../mvcc/types.ts";
-import type { ApplyState, MembershipState } from "../../requests/apply-state.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { KeyValueStore } from "../mvcc/types.ts";
+import type { ApplyState, MembershipState } from "../requests/apply-state.ts";
+import type { ProposedRequest } from "../requests/request-kind.ts";
 
 import type { Proposals } from "./proposal.ts";
 

@@ -3,12 +3,12 @@
  * groups, and each is recorded with the group's mean. An apply that spans several event-loop iterations is
  * timed individually.
  */
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import { textOf } from "../../requests/describe.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import { textOf } from "../requests/describe.ts";
+import type { ProposedRequest } from "../requests/request-kind.ts";
 
 /** Number of applies that are timed as one group. */
 const entriesPerClockCheck = 32;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, startTestServer } from "../../../test/support/test-server.ts";
+import { newWal, startTestServer } from "../../../test/framework/test-server.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 
 /** Runs a new member on a clock that always starts at the same time, and returns its request IDs. */
 async function idsOfRun(seed: number): Promise<bigint[]> {

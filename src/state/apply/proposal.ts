@@ -2,12 +2,13 @@
  * The table of pending proposals. Each gets an ID that is unique in the cluster and is completed exactly
  * once: with the result of its apply, a rejection or a timeout.
  */
+
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { encodeRaftProposal } from "../../codec/raft-proposal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
 
 export type Done = ProposalDone<unknown>;
 

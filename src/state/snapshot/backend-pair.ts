@@ -2,8 +2,9 @@
  * Holds a member's backends: the current one and, while a leader's snapshot is being installed, the next one.
  * After a crash, the WAL determines which of the two is current (see replication/raft/bootstrap.ts).
  */
-import type { Backend } from "../../backend/backend.ts";
+
 import type { DiskFile } from "../../lib/disk.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 
 export interface BackendPair {
   readonly current: Backend;

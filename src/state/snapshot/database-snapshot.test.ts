@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, type TestServer } from "../../../test/support/test-server.ts";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { startTestServer, type TestServer } from "../../../test/framework/test-server.ts";
+import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { finish, isPause } from "../../lib/steps.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
-import { MvccStore } from "../../mvcc/store.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { MvccStore } from "../mvcc/store.ts";
 import { MemoryBackendPair } from "./backend-pair.ts";
 import { type DatabaseSnapshot, SnapshotFactory, type SnapshotReader } from "./database-snapshot.ts";
 import { importDatabase } from "./import-database.ts";

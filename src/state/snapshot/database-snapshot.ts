@@ -5,15 +5,16 @@
  * Physical compaction waits until the file has been sent or spooled, because both passes over the history
  * must see the same rows.
  */
-import type { BackendPosition } from "../../backend/backend.ts";
-import { planDatabase } from "../../bbolt/plan-database.ts";
-import { writeDatabase } from "../../bbolt/write-database.ts";
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
-import { storedConfState } from "../../membership/conf-state-row.ts";
+import type { BackendPosition } from "../../storage/backend/backend.ts";
+import { planDatabase } from "../../storage/bbolt/plan-database.ts";
+import { writeDatabase } from "../../storage/bbolt/write-database.ts";
+import { storedConfState } from "../membership/conf-state-row.ts";
 import type { LeaseTimesOption } from "./lease-times.ts";
 import { encodeRaftData } from "./raft-data.ts";
 import { type SnapshotChunks, SnapshotSpool } from "./snapshot-spool.ts";

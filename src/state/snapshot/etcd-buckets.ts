@@ -1,9 +1,9 @@
 /** The buckets of etcd's database file, and the keys in "meta" that record the file's position. */
 
-import { leaseBucket } from "../../lease/lessor.ts";
-import { membershipBuckets } from "../../membership/cluster.ts";
-import { metaBucket } from "../../membership/conf-state-row.ts";
-import { alarmBucket } from "../../requests/alarm/alarms.ts";
+import { leaseBucket } from "../lease/lessor.ts";
+import { membershipBuckets } from "../membership/cluster.ts";
+import { metaBucket } from "../membership/conf-state-row.ts";
+import { alarmBucket } from "../requests/alarm/alarms.ts";
 
 /** The history of all keys. */
 export const keyBucket = "key";

@@ -1,9 +1,10 @@
 /** Reads the position of a database file from its "meta" bucket. */
-import type { BucketRoot, DatabaseFile } from "../../bbolt/database-file.ts";
-import { readLeaves } from "../../bbolt/read-rows.ts";
+
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { storageVersion } from "../../lib/versions.ts";
+import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { positionKeys } from "./etcd-buckets.ts";
 import { decodeNumber, decodeRevisionKey } from "./revision-key.ts";
 

@@ -1,16 +1,17 @@
 /** Validates the rows of a database file and converts them to rows of the store. */
-import { authBuckets, authRevisionKey } from "../../auth/auth-state.ts";
-import type { Version } from "../../backend/backend.ts";
-import type { DatabaseFile } from "../../bbolt/database-file.ts";
-import type { Row } from "../../bbolt/database-source.ts";
-import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
+
 import { decodeKeyValue } from "../../codec/key-value.ts";
 import { decodeLeaseRow, leaseIdOfRowKey } from "../../codec/lease-row.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
-import { leaseBucket } from "../../lease/lessor.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
+import type { Version } from "../../storage/backend/backend.ts";
+import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import type { Row } from "../../storage/bbolt/database-source.ts";
+import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { authBuckets, authRevisionKey } from "../auth/auth-state.ts";
+import { leaseBucket } from "../lease/lessor.ts";
 import { decodeRevisionKey, type RevisionKey } from "./revision-key.ts";
 
 /** The store keeps sub-revisions in 32 bits. */

@@ -2,13 +2,14 @@
  * Imports etcd's database file into an empty store, in batches. The store's applied index stays 0 until the
  * last batch is written.
  */
-import { isFirstRevision } from "../../auth/auth-state.ts";
-import type { Backend, MetaChange, SealedMemtable, Version } from "../../backend/backend.ts";
-import type { BucketRoot, DatabaseFile } from "../../bbolt/database-file.ts";
-import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
+
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { metaBucket } from "../../membership/conf-state-row.ts";
+import type { Backend, MetaChange, SealedMemtable, Version } from "../../storage/backend/backend.ts";
+import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { isFirstRevision } from "../auth/auth-state.ts";
+import { metaBucket } from "../membership/conf-state-row.ts";
 import { keyBucket, plainBuckets } from "./etcd-buckets.ts";
 import { checkStorageVersion, type FilePosition, isPositionKey, readPosition } from "./file-position.ts";
 import { bumpedTo, checkPlainRow, versionOf } from "./file-rows.ts";

@@ -4,7 +4,7 @@
  * time, before which no client can renew, so each lease in it gets its full granted TTL.
  */
 import { withFullTtl } from "../../codec/lease-row.ts";
-import { leaseBucket } from "../../lease/lessor.ts";
+import { leaseBucket } from "../lease/lessor.ts";
 
 export interface LeaseTimesOption {
   /** Keep remaining TTLs, because the snapshot is for a member of a running cluster. */

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { MvccStore } from "../../mvcc/store.ts";
-import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { MvccStore } from "../mvcc/store.ts";
+import { indexes, putRequest, term } from "../mvcc/testing/requests.ts";
 import { RevisionTimes } from "../store/revision-times.ts";
 import { MemoryBackendPair } from "./backend-pair.ts";
 import { fillNextStore } from "./next-store.ts";

@@ -1,12 +1,13 @@
 /** Builds a member's next store from a snapshot. */
-import type { DatabaseFile } from "../../bbolt/database-file.ts";
+
 import type { ConfState, LogPosition } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { type ClusterId, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { Cluster } from "../../membership/cluster.ts";
-import { confStateRow } from "../../membership/conf-state-row.ts";
+import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { Cluster } from "../membership/cluster.ts";
+import { confStateRow } from "../membership/conf-state-row.ts";
 import { copyTimes } from "../store/revision-times.ts";
 import type { BackendPair } from "./backend-pair.ts";
 import { memberBuckets } from "./etcd-buckets.ts";

@@ -2,7 +2,7 @@
  * Stores rows in a few large buffers, with 8 bytes of overhead per row instead of two objects. Holds a
  * store's leases, possibly a million, while a snapshot is sent.
  */
-import type { Row } from "../../bbolt/database-source.ts";
+import type { Row } from "../../storage/bbolt/database-source.ts";
 
 const blockBytes = 64 * 1024;
 const headBytes = 8;

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
-import { Cluster } from "../../membership/cluster.ts";
-import { membersFromV2Store } from "../../membership/v2-store.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import { Cluster } from "../membership/cluster.ts";
+import { membersFromV2Store } from "../membership/v2-store.ts";
 import { encodeRaftData, loadRaftData } from "./raft-data.ts";
 import { copyPlainBuckets } from "./store-buckets.ts";
 

@@ -3,13 +3,14 @@
  * the file itself, but etcd 3.6 and earlier exit without this data, and etcd 3.5 records a member's current
  * URLs and role only here.
  */
-import type { MetaChange } from "../../backend/backend.ts";
+
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { decodeUtf8 } from "../../lib/utf8.ts";
-import { type Cluster, ConfChangeType, membershipBuckets } from "../../membership/cluster.ts";
-import { memberFromRow, memberToJson } from "../../membership/member.ts";
-import { membersFromV2Store, membersToV2Store } from "../../membership/v2-store.ts";
+import type { MetaChange } from "../../storage/backend/backend.ts";
+import { type Cluster, ConfChangeType, membershipBuckets } from "../membership/cluster.ts";
+import { memberFromRow, memberToJson } from "../membership/member.ts";
+import { membersFromV2Store, membersToV2Store } from "../membership/v2-store.ts";
 import type { PackedRows } from "./packed-rows.ts";
 
 /** Encodes the membership in v2 store format. `copies` holds the rows of the small buckets. */

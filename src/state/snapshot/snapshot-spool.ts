@@ -1,8 +1,9 @@
 /** The unsent part of a snapshot in a temporary file, so that the snapshot's reader no longer depends on the store. */
-import { chunkBytes } from "../../bbolt/chunk-writer.ts";
+
 import { crc32c } from "../../lib/crc32c.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 import { type DiskSteps, isPause, type Pause } from "../../lib/steps.ts";
+import { chunkBytes } from "../../storage/bbolt/chunk-writer.ts";
 
 export type SnapshotChunks = Generator<Uint8Array | Pause, void, undefined>;
 

@@ -2,16 +2,7 @@
  * Presents the store at one position as etcd's buckets. The history up to a revision is immutable, so it is
  * read from the backend while writes continue. All other rows are mutable and are copied first.
  */
-import { authBuckets, authRevisionKey, authRevisionRow, firstAuthRevision } from "../../auth/auth-state.ts";
-import type {
-  Backend,
-  BinaryKey,
-  HistoryPosition,
-  HistoryPrefetcher,
-  Version,
-  VersionSize,
-} from "../../backend/backend.ts";
-import type { Batches, BucketSource, Row, RowSize } from "../../bbolt/database-source.ts";
+
 import { encodeKeyValue, keyValueSizeFromLengths } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
@@ -20,10 +11,20 @@ import { noLease, type Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { storageVersionIn } from "../../lib/versions.ts";
-import { membershipBuckets } from "../../membership/cluster.ts";
-import { metaBucket, storedConfState } from "../../membership/conf-state-row.ts";
-import { memberFromRow, memberToJson } from "../../membership/member.ts";
-import { memberInRaft } from "../../membership/raft-members.ts";
+import type {
+  Backend,
+  BinaryKey,
+  HistoryPosition,
+  HistoryPrefetcher,
+  Version,
+  VersionSize,
+} from "../../storage/backend/backend.ts";
+import type { Batches, BucketSource, Row, RowSize } from "../../storage/bbolt/database-source.ts";
+import { authBuckets, authRevisionKey, authRevisionRow, firstAuthRevision } from "../auth/auth-state.ts";
+import { membershipBuckets } from "../membership/cluster.ts";
+import { metaBucket, storedConfState } from "../membership/conf-state-row.ts";
+import { memberFromRow, memberToJson } from "../membership/member.ts";
+import { memberInRaft } from "../membership/raft-members.ts";
 import { allBuckets, keyBucket, plainBuckets, positionKeys } from "./etcd-buckets.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 import { PackedRows } from "./packed-rows.ts";

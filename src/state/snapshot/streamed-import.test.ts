@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { pageBytes, pageHeaderBytes, readMeta, writeMeta } from "../../bbolt/format.ts";
-import { receiveDatabase } from "../../bbolt/receive-database.ts";
 import { concatBytes } from "../../lib/bytes.ts";
-import { MvccStore } from "../../mvcc/store.ts";
-import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { pageBytes, pageHeaderBytes, readMeta, writeMeta } from "../../storage/bbolt/format.ts";
+import { receiveDatabase } from "../../storage/bbolt/receive-database.ts";
+import { MvccStore } from "../mvcc/store.ts";
+import { indexes, putRequest, term } from "../mvcc/testing/requests.ts";
 import { importDatabase } from "./import-database.ts";
 import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
 

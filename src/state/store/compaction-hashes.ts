@@ -4,11 +4,11 @@
  * the same revisions, so these hashes can be compared at any later time. Hashes of the current state would
  * have to be computed by all members at the same revision.
  */
-import { isCorruption } from "../../errors/etcd-error.ts";
+import { isCorruption } from "../../codec/errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import type { RevisionHash } from "../mvcc/types.ts";
 
 /** Only the latest hashes are kept, as in etcd. */
 const hashesMax = 10;

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Backend } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { type DiskSteps, finish } from "../../lib/steps.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { storeFixture } from "../../mvcc/testing/fixture.ts";
-import { rangeRequest } from "../../mvcc/testing/requests.ts";
-import type { KeyValueStore } from "../../mvcc/types.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { storeFixture } from "../mvcc/testing/fixture.ts";
+import { rangeRequest } from "../mvcc/testing/requests.ts";
+import type { KeyValueStore } from "../mvcc/types.ts";
 import { CompactionRunner } from "./compaction-runner.ts";
 
 /** Starts a compaction at revision 10 while a read needs revision 5. */

@@ -4,15 +4,15 @@
  * the next start.
  */
 
-import type { Backend, CompactionPace, Retry } from "../../backend/backend.ts";
-import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { KeyValueStore } from "../../mvcc/types.ts";
+import type { Backend, CompactionPace, Retry } from "../../storage/backend/backend.ts";
+import { BackendCorruptError, isStoreFull } from "../../storage/backend/errors.ts";
+import type { KeyValueStore } from "../mvcc/types.ts";
 
 /**
  * How long a read at a compacted revision may continue before it fails with `compacted`. etcd never fails

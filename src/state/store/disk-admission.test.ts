@@ -3,10 +3,10 @@ import { it } from "node:test";
 import { emptyPutRequest } from "../../codec/put.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { put } from "../../requests/kv/put.ts";
-import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
-import type { ProposedRequest } from "../../requests/request-kind.ts";
 import { Proposals } from "../apply/proposal.ts";
+import { put } from "../requests/kv/put.ts";
+import { leaseRevoke } from "../requests/lease/lease-revoke.ts";
+import type { ProposedRequest } from "../requests/request-kind.ts";
 import { DiskAdmission } from "./disk-admission.ts";
 
 function setUp(spareBytes: number) {

@@ -2,10 +2,11 @@
  * Admits only the new data that the disk can take. Every entry in the log must reach the backend before a later compaction can
  * run, so a member that accepted more could never free any space again.
  */
-import { type Backend, headroomBytesMin } from "../../backend/backend.ts";
+
+import { errors } from "../../codec/errors/table.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
-import { errors } from "../../errors/table.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { type Backend, headroomBytesMin } from "../../storage/backend/backend.ts";
 import { Proposal, type Proposals } from "../apply/proposal.ts";
 import type { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
-import { MvccStore } from "../../mvcc/store.ts";
-import { storeFixture } from "../../mvcc/testing/fixture.ts";
-import { putRequest, term } from "../../mvcc/testing/requests.ts";
+import { MvccStore } from "../mvcc/store.ts";
+import { storeFixture } from "../mvcc/testing/fixture.ts";
+import { putRequest, term } from "../mvcc/testing/requests.ts";
 import { RevisionTimes, timesBucket } from "./revision-times.ts";
 
 /** A store that records the times of its puts as the server does. */

@@ -9,13 +9,14 @@
  * After a restart, or while this member lags, it applies revisions that were committed at an unknown earlier
  * time. Their rows are flagged as uncertain.
  */
-import type { Backend, MetaChange } from "../../backend/backend.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { MvccStore } from "../../mvcc/store.ts";
+import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 
 export const timesBucket = "etclite_times";
 

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { SealedMemtable } from "../../backend/backend.ts";
-import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { emptyPutRequest } from "../../codec/put.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { MvccStore } from "../../mvcc/store.ts";
+import type { SealedMemtable } from "../../storage/backend/backend.ts";
+import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { MvccStore } from "../mvcc/store.ts";
 import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
 
 /** A backend whose writes complete or fail when the test calls `complete`. */

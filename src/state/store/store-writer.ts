@@ -3,13 +3,14 @@
  * old WAL segments and compacted versions to be released. Responses never wait for this; only new proposals
  * do, when the overlay fills up (`admit`).
  */
-import type { Backend, Retry, SealedMemtable } from "../../backend/backend.ts";
-import { isStoreFull } from "../../backend/errors.ts";
+
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { KeyValueStore } from "../../mvcc/types.ts";
+import type { Backend, Retry, SealedMemtable } from "../../storage/backend/backend.ts";
+import { isStoreFull } from "../../storage/backend/errors.ts";
+import type { KeyValueStore } from "../mvcc/types.ts";
 import { WritePace } from "./write-pace.ts";
 
 export interface StoreWriterLimits {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { versionOverheadBytes } from "../../mvcc/overlay/memtable.ts";
+import { versionOverheadBytes } from "../mvcc/overlay/memtable.ts";
 import { WritePace } from "./write-pace.ts";
 
 const entryBytes = 300;

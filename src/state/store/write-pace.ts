@@ -5,7 +5,7 @@
  * card.
  */
 import type { Entry } from "../../codec/raftpb/entry.ts";
-import { versionOverheadBytes } from "../../mvcc/overlay/memtable.ts";
+import { versionOverheadBytes } from "../mvcc/overlay/memtable.ts";
 
 /**
  * Lower bound of the estimated remaining write time. If a write overruns its estimate, the remaining capacity

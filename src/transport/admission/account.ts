@@ -1,8 +1,8 @@
 /** What the admission policy knows of one connection: whether it has an identity, its memory and its rate. */
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { noteGarbage } from "../../runtime/memory-pressure.ts";
+import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";
 import { MessageCharge, RequestAccount, type RequestBudget } from "./request-budget.ts";
 import type { ConnectionSendBudget, ServerSendBudget } from "./send-budget.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
-import { errors } from "../../errors/table.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
 import { grpcMessage, RawClient } from "../testing/raw-client.ts";

@@ -1,7 +1,7 @@
 /** The admission policy of a group of listeners: its connection limit and its budgets. docs/operations/memory.md states the rules. */
 
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
 import { Account, type AccountHost, type Authenticator } from "./account.ts";
 import { RequestBudget } from "./request-budget.ts";

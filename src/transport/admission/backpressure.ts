@@ -2,8 +2,8 @@
  * How handlers wait for the send budget: `AdmittedRequest` before a call starts, `runRead` and `runUnaryRead` while it reads from
  * the store, and `StreamBudget` before a message on an open stream. docs/operations/memory.md states the rules.
  */
-import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { type Account, overheadBytes } from "./account.ts";

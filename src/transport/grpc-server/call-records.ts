@@ -1,4 +1,4 @@
-import type { GrpcCode } from "../../errors/etcd-error.ts";
+import type { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { Histogram } from "../../lib/metrics.ts";
 import type { CallTimes, EndedCall } from "../grpc.ts";
 

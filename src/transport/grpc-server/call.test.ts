@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { catchingRoutes } from "../testing/catching-routes.ts";
 import { grpcMessage, grpcMessages, requestFields } from "../testing/raw-client.ts";

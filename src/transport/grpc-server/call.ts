@@ -1,5 +1,5 @@
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { type Denial, overheadBytes, overShareError } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";

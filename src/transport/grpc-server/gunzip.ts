@@ -1,5 +1,5 @@
 import { gunzipSync } from "node:zlib";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 
 /**

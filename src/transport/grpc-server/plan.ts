@@ -1,4 +1,4 @@
-import { GrpcCode } from "../../errors/etcd-error.ts";
+import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { CallTimes, GrpcHandler, Metadata, OriginCheck, Peer } from "../grpc.ts";
 import type { RequestHead } from "../http2/request-head.ts";

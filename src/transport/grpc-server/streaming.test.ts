@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import { catchingRoutes } from "../testing/catching-routes.ts";

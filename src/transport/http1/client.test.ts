@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { systemClock } from "../../runtime/system-clock.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { HttpClient } from "./client.ts";
 import { defaultHttp1Limits } from "./limits.ts";
 

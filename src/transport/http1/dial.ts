@@ -4,8 +4,8 @@ import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { useDirectIo } from "../../runtime/direct-socket.ts";
-import { LookupError, lookupForSocket } from "../../runtime/lookup-host.ts";
+import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
+import { LookupError, lookupForSocket } from "../../lib/runtime/lookup-host.ts";
 import { certificateErrorOf } from "../tls/client-error.ts";
 import { connectVerified, verified } from "../tls/connect-verified.ts";
 

@@ -5,7 +5,7 @@ import net, { type AddressInfo, type Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 import tls from "node:tls";
 import { Prng } from "../../lib/prng.ts";
-import { useDirectIo } from "../../runtime/direct-socket.ts";
+import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
 import { testCertificates } from "../testing/certificates.ts";
 
 /** Returns both ends of a connection, paused and with direct I/O. */

@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
-import { useDirectIo } from "../../runtime/direct-socket.ts";
+import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";

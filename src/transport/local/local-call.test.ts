@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { EndedCall, GrpcCall, GrpcHandler, GrpcRoutes } from "../grpc.ts";
 import { CallRecords } from "../grpc-server/call-records.ts";
 import { joinParts, LocalCall, localHighWaterBytes, localPendingMaxBytes } from "./local-call.ts";

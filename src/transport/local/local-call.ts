@@ -3,8 +3,8 @@
  * the same handlers as gRPC clients. As elsewhere in the transport, messages are bytes.
  */
 
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { overheadBytes, overShareError } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";

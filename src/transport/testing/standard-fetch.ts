@@ -1,7 +1,8 @@
 /** Converts between the transport's requests and responses and the standard ones, which tests find easier to use. */
-import { BodyQueue } from "../fetch/body-queue.ts";
-import { IncomingRequest } from "../fetch/incoming-request.ts";
+
 import type { Peer } from "../grpc.ts";
+import { BodyQueue } from "../http/body-queue.ts";
+import { IncomingRequest } from "../http/incoming-request.ts";
 import { CompleteResponse, type FetchHandler, HeaderMap } from "../http.ts";
 
 /** Converts a request without a socket. Its body is read on demand. */

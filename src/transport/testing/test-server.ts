@@ -1,4 +1,4 @@
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { GrpcCall, GrpcHandler, GrpcLimits, Peer } from "../grpc.ts";
 import type { FetchHandler } from "../http.ts";
 import type { Http2ConnectionError } from "../http2/protocol.ts";

@@ -4,8 +4,8 @@ import { open, rename, rm } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../runtime/disk.ts";
-import { exists } from "../../runtime/exists.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
 import { loadX509 } from "./load-x509.ts";
 
 export interface SelfSignedOptions {

@@ -5,7 +5,7 @@
 import type { X509Certificate } from "node:crypto";
 import { reverse } from "node:dns/promises";
 import { goQuote } from "../../lib/go-quote.ts";
-import { lookupHost } from "../../runtime/lookup-host.ts";
+import { lookupHost } from "../../lib/runtime/lookup-host.ts";
 import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 
 export interface Resolver {

@@ -7,11 +7,11 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { httpPost } from "../../support/http.ts";
-import type { Report } from "../../support/report.ts";
-import { tool } from "../../support/tools.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { httpPost } from "../../framework/http.ts";
+import type { Report } from "../../framework/report.ts";
+import { tool } from "../../framework/tools.ts";
 import { Ctl, RunningCtl } from "./etcdctl/ctl.ts";
 import { goClient } from "./external-clients.ts";
 

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { exec, mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MigrationSuite } from "./migration.ts";
 import { fill, stateOf } from "./store-state.ts";

@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
-import type { Report } from "../../support/report.ts";
-import { commandsOf, ScriptRun } from "../../support/script-run.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { etcdDir } from "../../support/tools.ts";
+import type { Report } from "../../framework/report.ts";
+import { commandsOf, ScriptRun } from "../../framework/script-run.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { etcdDir } from "../../framework/tools.ts";
 
 export interface DocumentSuite {
   readonly binary: string;

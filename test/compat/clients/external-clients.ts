@@ -1,9 +1,9 @@
 /** Builds the non-TypeScript clients, or downloads their dependencies, into the tools directory. */
 import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { exec, mustExec } from "../../support/exec.ts";
-import { repository, toolsDir } from "../../support/paths.ts";
-import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { repository, toolsDir } from "../../framework/paths.ts";
+import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../framework/tools.ts";
 
 export interface ClientCommand {
   readonly binary: string;

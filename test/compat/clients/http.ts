@@ -3,9 +3,9 @@
  * the JSON gateway.
  */
 import assert from "node:assert/strict";
-import { httpGet, httpPost, postJson } from "../../support/http.ts";
-import type { Report } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { httpGet, httpPost, postJson } from "../../framework/http.ts";
+import type { Report } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 

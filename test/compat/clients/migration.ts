@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { exec, mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import type { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import type { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, put, stateOf } from "./store-state.ts";
 

@@ -5,11 +5,11 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { postJson } from "../../support/http.ts";
-import { eventually } from "../../support/report.ts";
-import { type ToolName, tool } from "../../support/tools.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { postJson } from "../../framework/http.ts";
+import { eventually } from "../../framework/report.ts";
+import { type ToolName, tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MigrationSuite } from "./migration.ts";
 import { put } from "./store-state.ts";

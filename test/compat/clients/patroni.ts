@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import { killOnExit } from "../../support/exec.ts";
-import { httpGet, httpPost } from "../../support/http.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { scratchDir } from "../../support/scratch.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import { killOnExit } from "../../framework/exec.ts";
+import { httpGet, httpPost } from "../../framework/http.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { scratchDir } from "../../framework/scratch.ts";
 import { secure } from "./auth-tokens.ts";
 import { patroniInstallation } from "./external-clients.ts";
 

@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MigrationSuite } from "./migration.ts";
 

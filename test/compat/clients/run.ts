@@ -3,12 +3,12 @@
  * external client prints `PASS name` or `FAIL name: reason` for each check, followed by `DONE`.
  */
 import { basename, join } from "node:path";
-import { exec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { tool } from "../../support/tools.ts";
+import { exec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { tool } from "../../framework/tools.ts";
 import { authTokenChecks } from "./auth-tokens.ts";
 import { dirChecks } from "./data-dirs.ts";
 import { documentChecks } from "./documents.ts";

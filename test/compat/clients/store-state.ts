@@ -1,8 +1,8 @@
 /** Fills a store with test data and reads its client-visible state. */
 import assert from "node:assert/strict";
-import { postJson } from "../../support/http.ts";
-import { Random } from "../../support/random.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { postJson } from "../../framework/http.ts";
+import { Random } from "../../framework/random.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import type { Ctl } from "./etcdctl/ctl.ts";
 
 export async function hashKv(ctl: Ctl, revision = 0) {

@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { mustExec } from "../../support/exec.ts";
-import { postJson } from "../../support/http.ts";
-import { eventually } from "../../support/report.ts";
-import { tool } from "../../support/tools.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { postJson } from "../../framework/http.ts";
+import { eventually } from "../../framework/report.ts";
+import { tool } from "../../framework/tools.ts";
 import type { MigrationSuite } from "./migration.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");

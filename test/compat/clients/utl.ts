@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type ExecResult, exec } from "../../support/exec.ts";
-import type { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { type ExecResult, exec } from "../../framework/exec.ts";
+import type { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, hashKv } from "./store-state.ts";
 

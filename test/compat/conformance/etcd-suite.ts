@@ -4,12 +4,12 @@
  */
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { exec, mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
-import type { Report } from "../../support/report.ts";
-import { cleanEnvironment } from "../../support/server-process.ts";
-import { printTable } from "../../support/table.ts";
-import { type EtcdSuite, etcdTests, tool } from "../../support/tools.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
+import type { Report } from "../../framework/report.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
+import { printTable } from "../../framework/table.ts";
+import { type EtcdSuite, etcdTests, tool } from "../../framework/tools.ts";
 
 type Verdict = "pass" | "skip" | "fail";
 

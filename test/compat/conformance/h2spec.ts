@@ -1,11 +1,11 @@
 /** Runs h2spec against the client port and reports each case. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { exec } from "../../support/exec.ts";
-import type { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { printTable } from "../../support/table.ts";
-import { tool } from "../../support/tools.ts";
+import { exec } from "../../framework/exec.ts";
+import type { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { printTable } from "../../framework/table.ts";
+import { tool } from "../../framework/tools.ts";
 
 export interface H2specCase {
   /** h2spec's short section name, such as "http2/6.9.1". */

@@ -1,10 +1,10 @@
 /** `npm run suite -- conformance`: runs third-party test suites against the server binary. See DESIGN.md. */
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { repository } from "../../support/paths.ts";
-import { killAllPostgres } from "../../support/postgres.ts";
-import { Report } from "../../support/report.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { repository } from "../../framework/paths.ts";
+import { killAllPostgres } from "../../framework/postgres.ts";
+import { Report } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { runEtcdSuite } from "./etcd-suite.ts";
 import { runH2spec } from "./h2spec.ts";
 import { sharedLogFailures, wrapWithSharedLog } from "./shared-log.ts";

@@ -1,7 +1,7 @@
 /** Runs etcd's tests/common on a shared log: the `etcd` that the tests start, and the tests that cannot pass. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PostgresServer } from "../../support/postgres.ts";
+import { PostgresServer } from "../../framework/postgres.ts";
 
 const noMemberAdd = "members join by starting with the same --shared-log, so MemberAdd is rejected";
 const noQuorumCheck = "a removal endangers no quorum, so it is not rejected as unhealthy";

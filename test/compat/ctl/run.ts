@@ -4,12 +4,12 @@
  */
 import { symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { exec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { Report } from "../../support/report.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { tool } from "../../support/tools.ts";
+import { exec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { Report } from "../../framework/report.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { tool } from "../../framework/tools.ts";
 import { Normalizer } from "./normalize.ts";
 import { type Scenario, type Step, scenarios } from "./scenarios.ts";
 

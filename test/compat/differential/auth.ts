@@ -1,7 +1,7 @@
 /** Generates random user, role and permission requests, sent with a valid token, a stale token or none. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { Random } from "../../support/random.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { Random } from "../../framework/random.ts";
 import type { Outcome, Pair, Two } from "./pair.ts";
 import { bytes, type Call, call, numbered, type RandomRequests } from "./requests.ts";
 

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { HashKVResponseSchema, LeaseTimeToLiveResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import {
+  HashKVResponseSchema,
+  LeaseTimeToLiveResponseSchema,
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { difference } from "./comparable.ts";
 
 const outcome = (bytes: Uint8Array) => ({ code: 0, message: "", responses: [bytes] });

@@ -1,8 +1,8 @@
 /** Converts responses to text that must be equal for both servers. */
 import { type DescMessage, fromBinary, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import * as election from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import * as lock from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import * as election from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import * as lock from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import type { Outcome } from "./pair.ts";
 import { textOf } from "./requests.ts";
 

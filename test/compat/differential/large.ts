@@ -2,8 +2,8 @@
  * Tests values too large for one response, on live and historical watches, with and without fragmentation.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { Random } from "../../support/random.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { Random } from "../../framework/random.ts";
 import type { Pair } from "./pair.ts";
 import { bytes, type Call, call } from "./requests.ts";
 import { caughtUpMs, WatchStreams } from "./watches.ts";

@@ -3,9 +3,9 @@
  * the same IDs, which makes even their response headers byte-for-byte comparable.
  */
 import { join } from "node:path";
-import { GrpcClient, GrpcError } from "../../support/grpc-client.ts";
-import { freePort } from "../../support/ports.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
+import { GrpcClient, GrpcError } from "../../framework/grpc-client.ts";
+import { freePort } from "../../framework/ports.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 
 /** The result of a call. */
 export interface Outcome {

@@ -4,10 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import * as election from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import * as lock from "../../../src/gen/v3lockpb/v3lock_pb.ts";
-import type { Random } from "../../support/random.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import * as election from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import * as lock from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
+import type { Random } from "../../framework/random.ts";
 
 export interface Call {
   readonly path: string;

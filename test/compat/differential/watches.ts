@@ -4,9 +4,9 @@ import {
   WatchRequestSchema,
   type WatchResponse,
   WatchResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { GrpcCall } from "../../support/grpc-client.ts";
-import type { Random } from "../../support/random.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { GrpcCall } from "../../framework/grpc-client.ts";
+import type { Random } from "../../framework/random.ts";
 import type { Pair, Two } from "./pair.ts";
 import { numbered, type RandomRequests, textOf } from "./requests.ts";
 

@@ -1,5 +1,5 @@
 /** Random KV requests over a small key set, so that they interact. */
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import type { Case } from "./cases.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");

@@ -5,10 +5,10 @@
  * must have the same status and code.
  */
 import { join } from "node:path";
-import { Random, seedFrom } from "../../support/random.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { tool } from "../../support/tools.ts";
+import { Random, seedFrom } from "../../framework/random.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { tool } from "../../framework/tools.ts";
 import { type Case, cases, laterCases } from "./cases.ts";
 import { randomCases } from "./random-cases.ts";
 

@@ -2,7 +2,7 @@
  * Benchmarks the API server alternately on etcd and on etclite with the same workload, and reports the best
  * result of each.
  */
-import { printTable } from "../../support/table.ts";
+import { printTable } from "../../framework/table.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
 import { configMap } from "./objects.ts";

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { freePort } from "../../support/ports.ts";
-import { eventually, type Report } from "../../support/report.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, type Report } from "../../framework/report.ts";
 import { writeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
 import { type Context, configMap, namespace } from "./objects.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import type { Report } from "../../support/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { namespace } from "./objects.ts";
 import { stopStore, type World } from "./world.ts";
 

@@ -1,8 +1,8 @@
 /** A minimal JSON client for the Kubernetes API, authenticated as `admin`. */
 import { readFileSync } from "node:fs";
 import { Agent, type RequestOptions, request } from "node:https";
-import { lineSplitter } from "../../support/exec.ts";
-import { eventually, withTimeout } from "../../support/report.ts";
+import { lineSplitter } from "../../framework/exec.ts";
+import { eventually, withTimeout } from "../../framework/report.ts";
 import type { Files } from "./certificates.ts";
 
 export interface Metadata {

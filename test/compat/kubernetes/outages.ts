@@ -3,7 +3,7 @@
  * API server.
  */
 import assert from "node:assert/strict";
-import { eventually, type Report } from "../../support/report.ts";
+import { eventually, type Report } from "../../framework/report.ts";
 import type { KubeClient, Watch } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { type Member, stopStore, type World } from "./world.ts";

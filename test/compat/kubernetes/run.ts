@@ -5,11 +5,11 @@
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { exec } from "../../support/exec.ts";
-import { PostgresServer } from "../../support/postgres.ts";
-import { Report } from "../../support/report.ts";
-import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
-import { kubernetesVersion, tool } from "../../support/tools.ts";
+import { exec } from "../../framework/exec.ts";
+import { PostgresServer } from "../../framework/postgres.ts";
+import { Report } from "../../framework/report.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../framework/scratch.ts";
+import { kubernetesVersion, tool } from "../../framework/tools.ts";
 import { runBenchmark } from "./benchmark.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";

@@ -4,11 +4,11 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type ExecResult, exec } from "../../support/exec.ts";
-import type { PostgresServer } from "../../support/postgres.ts";
-import type { Report } from "../../support/report.ts";
-import { cleanEnvironment } from "../../support/server-process.ts";
-import { kubernetesStorageTests } from "../../support/tools.ts";
+import { type ExecResult, exec } from "../../framework/exec.ts";
+import type { PostgresServer } from "../../framework/postgres.ts";
+import type { Report } from "../../framework/report.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
+import { kubernetesStorageTests } from "../../framework/tools.ts";
 
 const packages = {
   etcd3: "pkg/storage/etcd3",

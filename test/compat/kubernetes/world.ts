@@ -1,12 +1,12 @@
 /** Starts stores and API servers with kubeadm's configuration. */
 import { mkdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import type { PostgresServer } from "../../support/postgres.ts";
-import { eventually } from "../../support/report.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import type { PostgresServer } from "../../framework/postgres.ts";
+import { eventually } from "../../framework/report.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { createFiles, type Files, writeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
 import { KubeClient } from "./kube-client.ts";

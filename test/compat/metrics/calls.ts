@@ -1,9 +1,9 @@
 /** The calls whose effect on the metrics is compared: every RPC, and the variants that etcd counts differently. */
 import type { DescMethod, JsonObject } from "@bufbuild/protobuf";
-import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Health } from "../../../src/gen/grpc/health/v1/health_pb.ts";
-import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Health } from "../../../src/codec/gen/grpc/health/v1/health_pb.ts";
+import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 
 export const services = [KV, Watch, Lease, Cluster, Maintenance, Auth, Lock, Election, Health];
 

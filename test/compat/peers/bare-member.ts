@@ -5,32 +5,32 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
+import type { LocalMember } from "../../../src/api/peer/local-member.ts";
+import { PeerServer } from "../../../src/api/peer/peer-server.ts";
+import { PeerTransport } from "../../../src/api/peer/peer-transport.ts";
+import { clusterFinder } from "../../../src/api/peer/requests/cluster-finder.ts";
+import { createPeerRoutes } from "../../../src/api/peer/routes.ts";
+import { SnapshotDir } from "../../../src/api/peer/snapshot/snapshot-dir.ts";
+import { stubMember } from "../../../src/api/peer/testing/stub-member.ts";
 import { ConfChangeType } from "../../../src/codec/conf-change.ts";
 import { decodeConfChange, decodeConfChangeV2 } from "../../../src/codec/conf-change-wire.ts";
+import { ClusterMemberAttrSetRequestSchema } from "../../../src/codec/gen/membershippb/membership_pb.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../../src/codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
-import { ClusterMemberAttrSetRequestSchema } from "../../../src/gen/membershippb/membership_pb.ts";
 import { HostNames } from "../../../src/lib/host-names.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
 import type { Logger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
-import { type Member, memberFromJson } from "../../../src/membership/member.ts";
-import type { LocalMember } from "../../../src/peers/local-member.ts";
-import { PeerServer } from "../../../src/peers/peer-server.ts";
-import { PeerTransport } from "../../../src/peers/peer-transport.ts";
-import { clusterFinder } from "../../../src/peers/requests/cluster-finder.ts";
-import { createPeerRoutes } from "../../../src/peers/routes.ts";
-import { SnapshotDir } from "../../../src/peers/snapshot/snapshot-dir.ts";
-import { stubMember } from "../../../src/peers/testing/stub-member.ts";
+import { nodeDisk } from "../../../src/lib/runtime/disk.ts";
+import { lookupHost } from "../../../src/lib/runtime/lookup-host.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { RaftLogger } from "../../../src/raft/config.ts";
 import { freshStart } from "../../../src/raft/log/start.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
-import { clusterMemberAttrSet } from "../../../src/requests/cluster/member-attr-set.ts";
-import { put } from "../../../src/requests/kv/put.ts";
-import { nodeDisk } from "../../../src/runtime/disk.ts";
-import { lookupHost } from "../../../src/runtime/lookup-host.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { type Member, memberFromJson } from "../../../src/state/membership/member.ts";
+import { clusterMemberAttrSet } from "../../../src/state/requests/cluster/member-attr-set.ts";
+import { put } from "../../../src/state/requests/kv/put.ts";
 
 export interface JoinOptions {
   /** The peer URL with which the member was added to the cluster. */

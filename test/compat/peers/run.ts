@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import { createLogger, type Logger } from "../../../src/lib/logger.ts";
-import { formatId } from "../../../src/membership/member.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
-import { exec, mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually, Report, skip } from "../../support/report.ts";
-import { scratchDir } from "../../support/scratch.ts";
-import { cleanEnvironment } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { formatId } from "../../../src/state/membership/member.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, Report, skip } from "../../framework/report.ts";
+import { scratchDir } from "../../framework/scratch.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { BareMember, fakeTtlSeconds } from "./bare-member.ts";
 
 const { values: options } = parseArgs({

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { request } from "node:https";
 import { type CertificateSpec, type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { exec } from "../../support/exec.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { cleanEnvironment } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { exec } from "../../framework/exec.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 import { host, type World } from "./world.ts";
 
 interface Ports {

@@ -5,9 +5,9 @@ import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import { host, linesOf, type World } from "./world.ts";
 
 const clientUrls = (url: string): string[] => [

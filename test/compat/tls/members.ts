@@ -1,10 +1,10 @@
 /** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { tool } from "../../support/tools.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { tool } from "../../framework/tools.ts";
 import { host, linesOf, type World } from "./world.ts";
 
 /** Starts a cluster with one member per letter of `kinds`: "o" for etclite, "e" for etcd. */

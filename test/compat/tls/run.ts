@@ -2,8 +2,8 @@
  * `npm run suite -- tls [--server PATH] [--run REGEX]`: tests the compiled binary's TLS with etcdctl and in
  * mixed clusters with etcd. The first run needs Go to build etcd.
  */
-import { Report } from "../../support/report.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { Report } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { certificateChecks } from "./certificates.ts";
 import { clientChecks } from "./clients.ts";
 import { memberChecks } from "./members.ts";

@@ -2,10 +2,10 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { type ExecResult, exec } from "../../support/exec.ts";
-import { eventually } from "../../support/report.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { tool } from "../../support/tools.ts";
+import { type ExecResult, exec } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { tool } from "../../framework/tools.ts";
 
 export const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
@@ -60,7 +60,7 @@ export class World {
     flags: (ports: { client: string; peer: string }) => readonly string[],
     options: { readonly binary?: string; readonly samePortsAs?: ServerProcess; readonly dir?: string } = {},
   ): Promise<ServerProcess> {
-    const { freePort } = await import("../../support/ports.ts");
+    const { freePort } = await import("../../framework/ports.ts");
     const clientPort = options.samePortsAs?.clientPort ?? (await freePort());
     const peerPort = options.samePortsAs?.peerPort ?? (await freePort());
     const dir = options.dir ?? join(this.dir, `server-${++this.#servers}`);

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { gatewayPaths } from "../../../src/http/json/paths.ts";
-import { toolsDir } from "../../support/paths.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { prepareOnce } from "../../support/tools.ts";
+import { gatewayPaths } from "../../../src/api/http/json/paths.ts";
+import { toolsDir } from "../../framework/paths.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { prepareOnce } from "../../framework/tools.ts";
 import { npmProject, type ToolingSuite } from "./tools.ts";
 
 const validators = ["@seriousme/openapi-schema-validator@2.11.0", "ajv@8.20.0"];

@@ -5,11 +5,11 @@ import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { protoFiles } from "../../../src/gen/descriptors.ts";
+import { protoFiles } from "../../../src/codec/gen/descriptors.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
-import { exec, killOnExit, mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { npmProject, type ToolingSuite } from "./tools.ts";
 
 const bin = (name: string) => join(repository, "node_modules", ".bin", name);

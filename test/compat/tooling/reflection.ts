@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createRootUser } from "../../e2e/browser/protocols.ts";
-import { exec, killOnExit, mustExec } from "../../support/exec.ts";
-import { postJson } from "../../support/http.ts";
-import { repository } from "../../support/paths.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
+import { postJson } from "../../framework/http.ts";
+import { repository } from "../../framework/paths.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { condaCommand, type ToolingSuite } from "./tools.ts";
 
 const put = JSON.stringify({ key: btoa("k"), value: btoa("v") });

@@ -1,6 +1,6 @@
 /** `npm run suite -- tooling`: standard API tools and shells work with the binary and the packed npm package. */
-import { Report } from "../../support/report.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { Report } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { checkOpenApi } from "./openapi.ts";
 import { checkPackage } from "./package.ts";
 import { checkReflection } from "./reflection.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { mustExec } from "../../support/exec.ts";
+import { mustExec } from "../../framework/exec.ts";
 import { condaCommand, type ToolingSuite } from "./tools.ts";
 
 /** What is typed before the Tab key, and the last argument afterwards. */

@@ -1,10 +1,10 @@
 /** The third-party tools of this suite, installed on first use. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../../support/exec.ts";
-import { toolsDir } from "../../support/paths.ts";
-import type { Report } from "../../support/report.ts";
-import { prepareOnce } from "../../support/tools.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { toolsDir } from "../../framework/paths.ts";
+import type { Report } from "../../framework/report.ts";
+import { prepareOnce } from "../../framework/tools.ts";
 
 export interface ToolingSuite {
   readonly binary: string;

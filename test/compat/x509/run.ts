@@ -8,10 +8,10 @@ import {
   chainVerificationError,
   parseCertificate,
 } from "../../../src/transport/tls/verify-chain.ts";
-import { mustExec } from "../../support/exec.ts";
-import { seedFrom } from "../../support/random.ts";
-import { Report } from "../../support/report.ts";
-import { buildGoBinary } from "../../support/tools.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { seedFrom } from "../../framework/random.ts";
+import { Report } from "../../framework/report.ts";
+import { buildGoBinary } from "../../framework/tools.ts";
 
 const { values: options } = parseArgs({
   options: {

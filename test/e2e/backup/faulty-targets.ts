@@ -2,8 +2,8 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
-import { SmallDisk } from "../../support/cluster/small-disk.ts";
-import { retryUntilSuccess } from "../../support/report.ts";
+import { SmallDisk } from "../../framework/cluster/small-disk.ts";
+import { retryUntilSuccess } from "../../framework/report.ts";
 import { Seaweed, s3Keys } from "./seaweed.ts";
 
 export interface FaultyTarget {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
 import { WatchMultiplexer } from "../../../src/client/watcher.ts";
-import type { KeyValue } from "../../../src/gen/plain.ts";
-import { eventually } from "../../support/report.ts";
+import type { KeyValue } from "../../../src/codec/gen/plain.ts";
+import { eventually } from "../../framework/report.ts";
 
 interface Change {
   readonly revision: number;

@@ -1,8 +1,8 @@
 /** Kills members, usually the one writing the backup, and makes the backup target unavailable. */
 import { setTimeout as delay } from "node:timers/promises";
-import type { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import type { Random } from "../../support/random.ts";
+import type { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import type { Random } from "../../framework/random.ts";
 import type { FaultyTarget } from "./faulty-targets.ts";
 
 export class Nemesis {

@@ -6,11 +6,11 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { encode } from "../../../src/codec/messages.ts";
 import { decodeRangeRequest } from "../../../src/codec/range.ts";
-import { openStopped } from "../../../src/datadir/open-stopped.ts";
 import { finish } from "../../../src/lib/steps.ts";
-import { MvccStore } from "../../../src/mvcc/store.ts";
-import { mustExec } from "../../support/exec.ts";
-import type { Random } from "../../support/random.ts";
+import { openStopped } from "../../../src/server/datadir/open-stopped.ts";
+import { MvccStore } from "../../../src/state/mvcc/store.ts";
+import { mustExec } from "../../framework/exec.ts";
+import type { Random } from "../../framework/random.ts";
 import { type History, rowOf } from "./history.ts";
 import type { Writers } from "./writers.ts";
 

@@ -10,13 +10,13 @@ import { s3Variables, TestProxy, webIdentityResponse } from "../../../src/backup
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import { listAll } from "../../../src/backup/testing/target-suite.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { killOnExit, mustExec } from "../../support/exec.ts";
-import { postJson } from "../../support/http.ts";
-import { repository } from "../../support/paths.ts";
-import { freePort } from "../../support/ports.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { pythonEnvironment } from "../../support/tools.ts";
+import { killOnExit, mustExec } from "../../framework/exec.ts";
+import { postJson } from "../../framework/http.ts";
+import { repository } from "../../framework/paths.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { pythonEnvironment } from "../../framework/tools.ts";
 import { createBucket } from "./faulty-targets.ts";
 import { listBackups } from "./restores.ts";
 

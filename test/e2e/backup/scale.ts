@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { formatName, type RecoveryPoint, timelineId } from "../../../src/backup/names.ts";
 import { encodeTimelineFile, type TimelineLink } from "../../../src/backup/timeline-file.ts";
 import type { RaftIndex, Revision } from "../../../src/lib/ids.ts";
-import { mustExec } from "../../support/exec.ts";
-import { eventually } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 
 export interface ScaleOptions {
   readonly binary: string;

@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "../../../src/client/client.ts";
 import { deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { leaseGrant, leaseRevoke } from "../../../src/client/methods/lease.ts";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 
 const clients = 4;
 const keys = 200;

@@ -1,8 +1,8 @@
 /** Tests searching, selecting, exporting, deleting and importing multiple keys in the console. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { postJson } from "../../support/http.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { postJson } from "../../framework/http.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import { base64, type ConsoleSuite, node, openConsole, screenshot } from "./console-page.ts";
 
 interface Range {

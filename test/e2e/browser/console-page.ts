@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { postJson } from "../../support/http.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { postJson } from "../../framework/http.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import type { BrowserSuite } from "./protocols.ts";
 
 export const base64 = (text: string): string => Buffer.from(text).toString("base64");

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { postJson } from "../../support/http.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { postJson } from "../../framework/http.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { checkBulkActions } from "./bulk-actions.ts";
 import {
   base64,

@@ -1,8 +1,8 @@
 /** Tests that typed text is never lost without a question, conflicting saves, and Format. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { postJson } from "../../support/http.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { postJson } from "../../framework/http.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import { type ConsoleSuite, keysOf, openConsole, screenshots } from "./console-page.ts";
 
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });

@@ -1,8 +1,8 @@
 /** Tests the console with delayed responses, large event bursts and an unresponsive server. */
 import assert from "node:assert/strict";
-import { httpGet, postJson } from "../../support/http.ts";
-import { eventually } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import { eventually } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import {
   base64,
   type ConsoleSuite,

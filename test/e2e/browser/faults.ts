@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Page } from "playwright-core";
-import { killOnExit } from "../../support/exec.ts";
+import { killOnExit } from "../../framework/exec.ts";
 import { type ConsoleSuite, covered, openConsole, screens, screenshot, tooWide } from "./console-page.ts";
 
 export async function checkFaults(suite: ConsoleSuite): Promise<void> {

@@ -1,9 +1,9 @@
 /** Tests that the tree and the open key follow the changes of other clients. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { httpGet, postJson } from "../../support/http.ts";
-import { eventually } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import { eventually } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import {
   base64,
   type ConsoleSuite,

@@ -8,11 +8,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { type BrowserContext, chromium } from "playwright-core";
-import { CodeBlocks } from "../../support/document-session.ts";
-import { mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { skip } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { CodeBlocks } from "../../framework/document-session.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { skip } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { launchOptions } from "./chromium.ts";
 import { type ConsoleSuite, logIn, node, screenshots } from "./console-page.ts";
 

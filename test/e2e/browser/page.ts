@@ -11,7 +11,7 @@ import {
   Watch,
   WatchCreateRequestSchema,
   WatchRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 
 export interface Trial {
   readonly baseUrl: string;

@@ -1,8 +1,8 @@
 /** `npm run suite -- browser` runs a real Chromium directly against the server, without a proxy. */
 import { join } from "node:path";
-import { Report } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { Report } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
 import { checkFaults } from "./faults.ts";

@@ -1,5 +1,5 @@
 /** Sample data, written through the JSON gateway. */
-import { postJson } from "../../support/http.ts";
+import { postJson } from "../../framework/http.ts";
 
 const base64 = (text: string | Uint8Array): string => Buffer.from(text).toString("base64");
 

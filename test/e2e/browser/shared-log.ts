@@ -1,8 +1,8 @@
 /** Tests the console of two members on a shared log, while a member and then the database fail. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { PostgresServer, postgresBinDir } from "../../support/postgres.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { PostgresServer, postgresBinDir } from "../../framework/postgres.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { type ConsoleSuite, openConsole, screenshots } from "./console-page.ts";
 
 export async function checkSharedLog(suite: ConsoleSuite): Promise<void> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
-import type { ServerProcess } from "../../support/server-process.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import { type ConsoleSuite, keysOf, openConsole, screenshot, toUrl } from "./console-page.ts";
 
 export async function checkValues(suite: ConsoleSuite, server: ServerProcess): Promise<void> {

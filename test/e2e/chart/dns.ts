@@ -1,6 +1,6 @@
 /** A minimal DNS server for the Pods. */
 import { createSocket } from "node:dgram";
-import { questionOf } from "../../../src/runtime/testing/fake-dns.ts";
+import { questionOf } from "../../../src/lib/runtime/testing/fake-dns.ts";
 
 const typeA = 1;
 const noError = 0x8580;

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { isMap, parse, parseDocument, type Scalar, type YAMLMap } from "yaml";
-import { repository } from "../../support/paths.ts";
+import { repository } from "../../framework/paths.ts";
 import { chartDir } from "./helm.ts";
 
 const read = (name: string): string => readFileSync(join(chartDir, name), "utf8");

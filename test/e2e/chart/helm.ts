@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import { type ExecResult, exec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
+import { type ExecResult, exec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
 
 export const chartDir = join(repository, "deploy", "helm", "etclite");
 

@@ -3,7 +3,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../../support/exec.ts";
+import { mustExec } from "../../framework/exec.ts";
 
 export interface Mount {
   readonly destination: string;

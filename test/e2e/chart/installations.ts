@@ -9,8 +9,8 @@ import { parse } from "yaml";
 import { startControllers } from "../../compat/kubernetes/controllers.ts";
 import type { KubeClient, KubeObject } from "../../compat/kubernetes/kube-client.ts";
 import { type KubeBinaries, kubeBinaries, stopStore, World } from "../../compat/kubernetes/world.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { goModule, tool } from "../../support/tools.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { goModule, tool } from "../../framework/tools.ts";
 import { chartDir, type Helm, type Values } from "./helm.ts";
 import { valueSets } from "./values.ts";
 

@@ -8,8 +8,8 @@ import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, writeFileSync } fr
 import { join } from "node:path";
 import { Daemon } from "../../compat/kubernetes/daemon.ts";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
-import { eventually } from "../../support/report.ts";
+import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
 import { startDns } from "./dns.ts";
 import { find } from "./helm.ts";
 import { bind, type Image } from "./image.ts";

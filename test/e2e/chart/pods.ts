@@ -1,8 +1,8 @@
 /** Runs the chart's containers and tests bootstrap and the commands in the chart's documentation. */
 import assert from "node:assert/strict";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { commandsOf } from "../../support/script-run.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { commandsOf } from "../../framework/script-run.ts";
 import { backupChecks } from "./backups.ts";
 import type { Helm } from "./helm.ts";
 import type { Node, Secrets } from "./node.ts";

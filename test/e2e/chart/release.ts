@@ -4,8 +4,8 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import type { ExecResult } from "../../support/exec.ts";
-import { eventually } from "../../support/report.ts";
+import type { ExecResult } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
 import { find, type Helm, type Values } from "./helm.ts";
 import { type Node, type Pod, type PodSource, type Secrets, workloadOf } from "./node.ts";
 

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import type { Report } from "../../support/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { chartDir, find, type Helm, type Values } from "./helm.ts";
 import { valueSets } from "./values.ts";
 

@@ -5,10 +5,10 @@
 import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { exec, killOnExit, mustExec } from "../../support/exec.ts";
-import { Report } from "../../support/report.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { tool } from "../../support/tools.ts";
+import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
+import { Report } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { tool } from "../../framework/tools.ts";
 import { weed } from "../backup/seaweed.ts";
 import { Helm } from "./helm.ts";
 import { imageOfBinary, imageOfRelease } from "./image.ts";

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import { CodeBlocks } from "../../support/document-session.ts";
-import { ownerPassword, PostgresServer, postgresBinDir } from "../../support/postgres.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { runRestoreStep } from "../../support/restore-procedure.ts";
+import { CodeBlocks } from "../../framework/document-session.ts";
+import { ownerPassword, PostgresServer, postgresBinDir } from "../../framework/postgres.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { runRestoreStep } from "../../framework/restore-procedure.ts";
 import { chartDir, find, type Helm, type Values } from "./helm.ts";
 import { gateway, workloadOf } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";

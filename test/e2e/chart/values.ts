@@ -1,7 +1,7 @@
 /** Renders the chart with valid and invalid values. */
 import assert from "node:assert/strict";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import type { Report } from "../../support/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { chartDir, find, type Helm, type Values } from "./helm.ts";
 
 const image = { repository: "registry.example.com/etclite" };

@@ -4,25 +4,25 @@
  */
 import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
-import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
 import { readCatalog } from "../../../src/backup/catalog.ts";
 import { EntriesFileError, readEntriesFile } from "../../../src/backup/entries-file.ts";
 import { parseName } from "../../../src/backup/names.ts";
 import { NoRecoveryPointError, planRestore } from "../../../src/backup/plan-restore.ts";
 import { MemoryTarget } from "../../../src/backup/testing/memory-target.ts";
 import { encodeTimelineFile } from "../../../src/backup/timeline-file.ts";
+import { applyEntries } from "../../../src/cmd/etcdutl/backup/apply-entries.ts";
+import { BackedUpServer } from "../../../src/cmd/etcdutl/backup/testing/backed-up-server.ts";
+import { verifyBackup } from "../../../src/cmd/etcdutl/backup/verify-backup.ts";
 import { encodeLeaseGrantRequest } from "../../../src/codec/lease.ts";
 import { encode } from "../../../src/codec/messages.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { Replay } from "../../../src/replication/raft/replay.ts";
-import { requestKinds } from "../../../src/requests/all-kinds.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { requestKinds } from "../../../src/state/requests/all-kinds.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";
 import { openBytes } from "../../../src/state/snapshot/testing/snapshot-file.ts";
-import { applyEntries } from "../../../src/utl/backup/apply-entries.ts";
-import { BackedUpServer } from "../../../src/utl/backup/testing/backed-up-server.ts";
-import { verifyBackup } from "../../../src/utl/backup/verify-backup.ts";
+import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
 import { catchExpected, type Target } from "../target.ts";
 
 const [entriesContent, metadataContent, entriesName] = [0, 1, 2];

@@ -1,11 +1,11 @@
 /** etcd's bbolt database file. */
 import assert from "node:assert/strict";
-import { checkFile } from "../../../src/bbolt/check-file.ts";
-import { type BucketRoot, DatabaseFile } from "../../../src/bbolt/database-file.ts";
-import { BboltCorruptError } from "../../../src/bbolt/format.ts";
-import { readBuckets, readLeaves } from "../../../src/bbolt/read-rows.ts";
-import { databaseBytes, diskWith, path } from "../../../src/bbolt/testing/random-database.ts";
 import { compareBytes } from "../../../src/lib/bytes.ts";
+import { checkFile } from "../../../src/storage/bbolt/check-file.ts";
+import { type BucketRoot, DatabaseFile } from "../../../src/storage/bbolt/database-file.ts";
+import { BboltCorruptError } from "../../../src/storage/bbolt/format.ts";
+import { readBuckets, readLeaves } from "../../../src/storage/bbolt/read-rows.ts";
+import { databaseBytes, diskWith, path } from "../../../src/storage/bbolt/testing/random-database.ts";
 import { repairMetaPages } from "../repair-meta-pages.ts";
 import type { Target } from "../target.ts";
 

@@ -3,7 +3,9 @@
  */
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../src/codec/protowire-read.ts";
-import { readEtcdLog } from "../../../src/etcd-wal/read-log.ts";
+import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
+import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { readEtcdLog } from "../../../src/storage/etcd-wal/read-log.ts";
 import {
   decodeRecord,
   EtcdWalError,
@@ -12,13 +14,11 @@ import {
   nextCrc,
   RecordType,
   readFrameLength,
-} from "../../../src/etcd-wal/record.ts";
-import { segmentName } from "../../../src/etcd-wal/segment-names.ts";
-import { latestSnapshot, writeSnapshotFile } from "../../../src/etcd-wal/snapshot-file.ts";
-import { writeEtcdLog } from "../../../src/etcd-wal/write-log.ts";
-import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
-import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
-import { entries, hardState, snapshotAt } from "../../../src/wal/testing/small-log.ts";
+} from "../../../src/storage/etcd-wal/record.ts";
+import { segmentName } from "../../../src/storage/etcd-wal/segment-names.ts";
+import { latestSnapshot, writeSnapshotFile } from "../../../src/storage/etcd-wal/snapshot-file.ts";
+import { writeEtcdLog } from "../../../src/storage/etcd-wal/write-log.ts";
+import { entries, hardState, snapshotAt } from "../../../src/storage/wal/testing/small-log.ts";
 import { catchExpected, type Target } from "../target.ts";
 
 const logPath = `/wal/${segmentName(0, 0)}`;

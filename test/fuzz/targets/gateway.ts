@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { type DescMessage, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
+import { gatewayPaths } from "../../../src/api/http/json/paths.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { gatewayPaths } from "../../../src/http/json/paths.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { callHandler } from "../../../src/transport/testing/standard-fetch.ts";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";

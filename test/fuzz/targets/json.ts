@@ -5,14 +5,14 @@
 
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, fromJson, type JsonValue, toBinary, toJson } from "@bufbuild/protobuf";
+import { parseDocument } from "../../../src/api/http/json/requests.ts";
+import { writeMessage } from "../../../src/api/http/json/responses.ts";
+import { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
+import * as pb from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { EtcdError } from "../../../src/errors/etcd-error.ts";
-import * as pb from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { parseDocument } from "../../../src/http/json/requests.ts";
-import { writeMessage } from "../../../src/http/json/responses.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { finish } from "../../../src/lib/steps.ts";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import { catchExpected, type Target } from "../target.ts";
 
 const schemas = Object.entries(pb)

@@ -2,10 +2,16 @@
 import assert from "node:assert/strict";
 import { crc32cOfView } from "../../../src/lib/crc32c.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
-import { frameHeaderBytes, segmentHeaderBytes, writeFrameHeader } from "../../../src/wal/format.ts";
-import { applyMask } from "../../../src/wal/mask.ts";
-import { entries, hardState, logDir, SmallLog, snapshotAt } from "../../../src/wal/testing/small-log.ts";
-import { WalCorruptError } from "../../../src/wal/wal.ts";
+import { frameHeaderBytes, segmentHeaderBytes, writeFrameHeader } from "../../../src/storage/wal/format.ts";
+import { applyMask } from "../../../src/storage/wal/mask.ts";
+import {
+  entries,
+  hardState,
+  logDir,
+  SmallLog,
+  snapshotAt,
+} from "../../../src/storage/wal/testing/small-log.ts";
+import { WalCorruptError } from "../../../src/storage/wal/wal.ts";
 import type { Target } from "../target.ts";
 
 const anyMetadata = { metadata: new Uint8Array(0) };

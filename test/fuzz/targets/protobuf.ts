@@ -6,6 +6,10 @@ import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { decodeCompactionRequest } from "../../../src/codec/compaction.ts";
 import { decodeDeleteRangeRequest } from "../../../src/codec/delete-range.ts";
+import { InternalRaftRequestSchema } from "../../../src/codec/gen/etcdserverpb/raft_internal_pb.ts";
+import * as pb from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { KeyValueSchema } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
+import * as raftpb from "../../../src/codec/gen/raftpb/raft_pb.ts";
 import { decodeKeyValue, encodeKeyValue } from "../../../src/codec/key-value.ts";
 import {
   decodeLeaseCheckpointRequest,
@@ -39,12 +43,8 @@ import {
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
 import { decodeTxnRequest } from "../../../src/codec/txn-request.ts";
 import { decodeWatchRequest } from "../../../src/codec/watch.ts";
-import { InternalRaftRequestSchema } from "../../../src/gen/etcdserverpb/raft_internal_pb.ts";
-import * as pb from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { KeyValueSchema } from "../../../src/gen/mvccpb/kv_pb.ts";
-import * as raftpb from "../../../src/gen/raftpb/raft_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import { catchExpected, type Target } from "../target.ts";
 import { decodesLikeGo } from "../wire-types.ts";
 

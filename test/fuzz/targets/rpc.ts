@@ -1,10 +1,10 @@
 /** Every gRPC method. The first byte of an input selects the method; the rest is the request. */
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { EtcdError } from "../../../src/errors/etcd-error.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import { awaitResponse, checkStatus, LiveServer, noMetadata, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";

@@ -1,11 +1,11 @@
 /** A snapshot that is imported into a store, by `utl snapshot restore` or when received from a leader. */
 import assert from "node:assert/strict";
-import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
-import { HistoryBuilder } from "../../../src/backend/testing/history-builder.ts";
-import { BboltCorruptError } from "../../../src/bbolt/format.ts";
 import type { RaftIndex, Revision, Term } from "../../../src/lib/ids.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";
 import { openBytes, snapshotOf } from "../../../src/state/snapshot/testing/snapshot-file.ts";
+import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
+import { HistoryBuilder } from "../../../src/storage/backend/testing/history-builder.ts";
+import { BboltCorruptError } from "../../../src/storage/bbolt/format.ts";
 import { repairMetaPages } from "../repair-meta-pages.ts";
 import type { Target } from "../target.ts";
 

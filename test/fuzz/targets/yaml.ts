@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { entries } from "../../../src/config/config.ts";
 import { load } from "../../../src/config/testing/load.ts";
-import { repository } from "../../support/paths.ts";
+import { repository } from "../../framework/paths.ts";
 import type { Target } from "../target.ts";
 
 export async function open(): Promise<Target> {

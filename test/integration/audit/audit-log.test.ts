@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { DescMethod } from "@bufbuild/protobuf";
-import { Cluster, KV, Lease, Maintenance, Watch } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+import { Cluster, KV, Lease, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
-import { pathOf } from "../../support/test-client.ts";
+import { pathOf } from "../../framework/test-client.ts";
 import {
   connectCaller,
   grpcCaller,

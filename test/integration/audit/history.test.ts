@@ -13,9 +13,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
-import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { auditLinesAt } from "../../../src/embed/audit-lines.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import { SecuredServer } from "../auth/secured-server.ts";
 

@@ -4,10 +4,10 @@ import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
-import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { runUtl } from "../../../src/utl/main.ts";
-import { startFromSource } from "../../support/source-server.ts";
+import { startFromSource } from "../../framework/source-server.ts";
 
 /** Writes a key. The RPC method identifies the writer in the audit log. */
 async function write(url: string, method: "put" | "txn", key = "k"): Promise<void> {

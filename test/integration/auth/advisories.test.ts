@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { create } from "@bufbuild/protobuf";
-import { errors } from "../../../src/errors/table.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
 import {
   type AlarmRequest_AlarmAction,
   Cluster,
@@ -20,7 +20,7 @@ import {
   TxnRequestSchema,
   Watch,
   type WatchResponse,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const fromKey = new Uint8Array(1);

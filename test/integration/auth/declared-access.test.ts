@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { errors } from "../../../src/errors/table.ts";
-import type { Access } from "../../../src/rpc/access.ts";
-import { methods } from "../../../src/rpc/services.ts";
-import { pathOf } from "../../support/test-client.ts";
+import type { Access } from "../../../src/api/grpc/access.ts";
+import { methods } from "../../../src/api/grpc/services.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
+import { pathOf } from "../../framework/test-client.ts";
 import { type CallerKind, callers, type MatrixRow, matrix } from "./matrix.ts";
 
 const denials: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];

@@ -3,9 +3,9 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { errors } from "../../../src/errors/table.ts";
-import { KV } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Explore } from "../../../src/gen/etclitepb/explore_pb.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
+import { KV } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Explore } from "../../../src/codec/gen/etclitepb/explore_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 describe("Explore service with authentication enabled", () => {

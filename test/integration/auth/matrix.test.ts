@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { Auth, KV, Lease } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Auth, KV, Lease } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
-import { pathOf } from "../../support/test-client.ts";
+import { pathOf } from "../../framework/test-client.ts";
 import { type CallerKind, callers, matrix, servicesInMatrix } from "./matrix.ts";
 import { connectCaller, grpcCaller, grpcWebCaller, jsonCaller, type ProtocolClient } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";

@@ -3,10 +3,10 @@
  * are derived from the permission checks in etcd 3.7.
  */
 import type { DescMethod } from "@bufbuild/protobuf";
-import { errors } from "../../../src/errors/table.ts";
-import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { bytes } from "./secured-server.ts";
 
 /**

@@ -9,7 +9,9 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { create, type DescMethod, fromBinary, toBinary, toJsonString } from "@bufbuild/protobuf";
-import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
+import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
+import { createRoutes } from "../../../src/api/grpc/services.ts";
+import { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
 import {
   Auth,
   KV,
@@ -17,20 +19,18 @@ import {
   type RangeResponse,
   Watch,
   WatchCreateRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Explore } from "../../../src/gen/etclitepb/explore_pb.ts";
-import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Explore } from "../../../src/codec/gen/etclitepb/explore_pb.ts";
+import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
-import { createRoutes } from "../../../src/rpc/services.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
-import { pathOf } from "../../support/test-client.ts";
-import { startTestServer } from "../../support/test-server.ts";
+import { pathOf } from "../../framework/test-client.ts";
+import { startTestServer } from "../../framework/test-server.ts";
 import { bytesOf, type Fields, keys, leases, randomMessage, randomRange, textOf } from "./random-requests.ts";
 
 const firstSeed = Number(process.env["AUTH_SEED"] ?? 1);

@@ -10,9 +10,9 @@ import {
 } from "@bufbuild/protobuf";
 import { ConnectError, type Transport } from "@connectrpc/connect";
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
-import { gatewayPaths } from "../../../src/http/json/paths.ts";
-import { GrpcError } from "../../support/grpc-client.ts";
-import { pathOf } from "../../support/test-client.ts";
+import { gatewayPaths } from "../../../src/api/http/json/paths.ts";
+import { GrpcError } from "../../framework/grpc-client.ts";
+import { pathOf } from "../../framework/test-client.ts";
 import { metadataOf, type SecuredServer } from "./secured-server.ts";
 
 /** The outcome of a call: "ok" or the error message. */

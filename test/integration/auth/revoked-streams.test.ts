@@ -2,14 +2,20 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { DescMethod, Message } from "@bufbuild/protobuf";
-import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
-import { KV, Lease, Maintenance, Watch, type WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
-import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import {
+  KV,
+  Lease,
+  Maintenance,
+  Watch,
+  type WatchResponse,
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { unavailable } from "../../support/grpc-client.ts";
-import { encodeRequest, pathOf } from "../../support/test-client.ts";
+import { unavailable } from "../../framework/grpc-client.ts";
+import { encodeRequest, pathOf } from "../../framework/test-client.ts";
 import { bytes, metadataOf, SecuredServer } from "./secured-server.ts";
 
 const slow = { timeout: 120_000 };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { KV } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { KV } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { grpcCaller } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 

@@ -1,21 +1,21 @@
 /** An in-process member behind real sockets, with users and roles. */
 import type { DescMethod } from "@bufbuild/protobuf";
-import type { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
-import { Auth } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { createHttpHandler } from "../../../src/http/app.ts";
-import { maxReceiveBytes, testHttpOptions } from "../../../src/http/testing/test-app.ts";
-import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
-import { createRoutes } from "../../../src/rpc/services.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
+import { createRoutes } from "../../../src/api/grpc/services.ts";
+import { createHttpHandler } from "../../../src/api/http/app.ts";
+import { maxReceiveBytes, testHttpOptions } from "../../../src/api/http/testing/test-app.ts";
+import type { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
+import { Auth } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
-import { GrpcClient } from "../../support/grpc-client.ts";
-import { type RequestOf, TestClient } from "../../support/test-client.ts";
-import { startTestServer } from "../../support/test-server.ts";
+import { GrpcClient } from "../../framework/grpc-client.ts";
+import { type RequestOf, TestClient } from "../../framework/test-client.ts";
+import { startTestServer } from "../../framework/test-server.ts";
 
 const callTimeoutMs = 60_000;
 

@@ -9,11 +9,11 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { readCatalog } from "../../../src/backup/catalog.ts";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
-import type { CtlIo } from "../../../src/ctl/io.ts";
-import { runCtl } from "../../../src/ctl/main.ts";
-import { eventually } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
-import { startFromSource } from "../../support/source-server.ts";
+import type { CtlIo } from "../../../src/cmd/etcdctl/io.ts";
+import { runCtl } from "../../../src/cmd/etcdctl/main.ts";
+import { eventually } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
+import { startFromSource } from "../../framework/source-server.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-backup-to-"));
 const targetDir = join(dir, "backup");

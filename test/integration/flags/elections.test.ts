@@ -3,15 +3,15 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { loadValid } from "../../../src/config/testing/load.ts";
-import { openData } from "../../../src/datadir/open-data.ts";
 import { startMember } from "../../../src/embed/member.ts";
 import { PeerPort } from "../../../src/embed/peer-port.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
 import { type LeadershipDependencies, RaftLeadership } from "../../../src/replication/raft/leadership.ts";
-import { freePort } from "../../support/ports.ts";
-import { testSettings } from "../../support/test-server.ts";
+import { openData } from "../../../src/server/datadir/open-data.ts";
+import { freePort } from "../../framework/ports.ts";
+import { testSettings } from "../../framework/test-server.ts";
 
 /** Starts a member whose only peer is absent and returns the role in which it first campaigns. */
 async function firstRole(flag: string): Promise<string> {

@@ -8,10 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { entries } from "../../../src/config/config.ts";
-import { httpGet, postJson } from "../../support/http.ts";
-import { freePort } from "../../support/ports.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
-import { startFromSource } from "../../support/source-server.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import { freePort } from "../../framework/ports.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
+import { startFromSource } from "../../framework/source-server.ts";
 
 /** Values that tune the server without changing its mode of operation. */
 const values: Readonly<Record<string, string>> = {

@@ -4,8 +4,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { request } from "node:http";
 import { it } from "node:test";
-import { exec, killOnExit } from "../../support/exec.ts";
-import { sourceCommand, sourceMain } from "../../support/source-server.ts";
+import { exec, killOnExit } from "../../framework/exec.ts";
+import { sourceCommand, sourceMain } from "../../framework/source-server.ts";
 
 const post = (url: string, headers: Record<string, string>): Promise<number | undefined> =>
   new Promise((resolve, reject) => {

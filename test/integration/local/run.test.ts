@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
-import { withoutWaitHints } from "../../../src/ctl/testing/run-ctl.ts";
-import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
-import { sourceCommand } from "../../support/source-server.ts";
+import { withoutWaitHints } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import { type ExecResult, exec, killOnExit, lineSplitter } from "../../framework/exec.ts";
+import { sourceCommand } from "../../framework/source-server.ts";
 
 const { binary, leadingArgs = [] } = sourceCommand();
 const main = [binary, ...leadingArgs] as const;

@@ -8,13 +8,13 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { PeerMetrics } from "../../../src/api/peer/peer-metrics.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
-import { PeerMetrics } from "../../../src/peers/peer-metrics.ts";
 import { createSharedLogMetrics } from "../../../src/replication/shared/metrics.ts";
-import { httpGet, postJson } from "../../support/http.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
-import { startFromSource } from "../../support/source-server.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
+import { startFromSource } from "../../framework/source-server.ts";
 import { Family, familiesOf } from "./families.ts";
 
 /** The series used by the alerts and dashboard in etcd's contrib/mixin. */

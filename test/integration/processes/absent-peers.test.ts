@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Cluster, flagsOf } from "../../support/cluster/cluster.ts";
-import { until } from "../../support/report.ts";
+import { Cluster, flagsOf } from "../../framework/cluster/cluster.ts";
+import { until } from "../../framework/report.ts";
 
 describe("a member whose peers never start", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));

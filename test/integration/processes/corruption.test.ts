@@ -7,11 +7,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { valueChecksum } from "../../../src/backend/sqlite/checksums.ts";
-import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
-import { Cluster, flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { until } from "../../support/report.ts";
+import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
+import { valueChecksum } from "../../../src/storage/backend/sqlite/checksums.ts";
+import { Cluster, flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { until } from "../../framework/report.ts";
 
 interface AlarmResponse {
   readonly alarms?: readonly { readonly memberID: string; readonly alarm: string }[];

@@ -1,12 +1,12 @@
 /** Tests keys and values that are not valid UTF-8, on the command line and on stdin. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { withoutWaitHints } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { decode } from "../../../src/codec/messages.ts";
-import { withoutWaitHints } from "../../../src/ctl/testing/run-ctl.ts";
 import type { GrpcHandler } from "../../../src/transport/grpc.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
-import { exec } from "../../support/exec.ts";
-import { sourceCommand } from "../../support/source-server.ts";
+import { exec } from "../../framework/exec.ts";
+import { sourceCommand } from "../../framework/source-server.ts";
 
 const slow = { timeout: 120_000 };
 

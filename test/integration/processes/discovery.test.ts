@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
 
 const slow = { timeout: 120_000 };
 

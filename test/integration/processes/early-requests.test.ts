@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Cluster } from "../../support/cluster/cluster.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-first-"));
 after(() => rmSync(dir, { recursive: true, force: true }));

@@ -7,9 +7,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { until } from "../../support/report.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { until } from "../../framework/report.ts";
 
 interface Status {
   readonly header: { readonly revision: string; readonly member_id: string };

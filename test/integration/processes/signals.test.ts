@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { harmlessSignals } from "../../../src/runtime/harmless-signals.ts";
-import { flagsOf } from "../../support/cluster/cluster.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
+import { harmlessSignals } from "../../../src/lib/runtime/harmless-signals.ts";
+import { flagsOf } from "../../framework/cluster/cluster.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-signals-"));
 after(() => rmSync(dir, { recursive: true, force: true }));

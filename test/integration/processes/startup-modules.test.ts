@@ -9,8 +9,8 @@ import { it } from "node:test";
 import { Client } from "../../../src/client/client.ts";
 import { memberList } from "../../../src/client/methods/cluster.ts";
 import { put } from "../../../src/client/methods/kv.ts";
-import { killOnExit } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
+import { killOnExit } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 const bun = join(root, "node_modules", "bun", "bin", "bun.exe");

@@ -6,9 +6,9 @@ import { memberList } from "../../../src/client/methods/cluster.ts";
 import { compact, put, range, rangeStream } from "../../../src/client/methods/kv.ts";
 import { snapshot, status } from "../../../src/client/methods/maintenance.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
+import { startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
+import { validateFlags } from "../../../src/cmd/proxy/grpc/settings.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
-import { validateFlags } from "../../../src/proxy/grpc/settings.ts";
 import { metricIn, proxyFlagsFrom, waitUntil, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { decode, encode } from "../../../src/codec/messages.ts";
-import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { GrpcClient } from "../../support/grpc-client.ts";
+import { GrpcClient } from "../../framework/grpc-client.ts";
 import { withProxy } from "./with-proxy.ts";
 
 describe("watches of different users through the proxy", () => {

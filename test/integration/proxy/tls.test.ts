@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { Client } from "../../../src/client/client.ts";
 import { put, range } from "../../../src/client/methods/kv.ts";
+import { startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
+import { Etcd } from "../../../src/embed/npm/etcd.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { Etcd } from "../../../src/library/etcd.ts";
-import { startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
 import { testCertificates } from "../../../src/transport/testing/certificates.ts";
 import { proxyFlagsFrom } from "./with-proxy.ts";
 

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import type { Client } from "../../../src/client/client.ts";
 import { deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
+import type { WatchCreateRequest, WatchResponse } from "../../../src/codec/gen/plain.ts";
 import type { PlainInit } from "../../../src/codec/services.ts";
-import type { WatchCreateRequest, WatchResponse } from "../../../src/gen/plain.ts";
 import { withProxy } from "./with-proxy.ts";
 
 const range = { key: Buffer.from("k"), range_end: Buffer.from("l") };

@@ -4,8 +4,8 @@ import type { Client } from "../../../src/client/client.ts";
 import type { MessageStream } from "../../../src/client/message-stream.ts";
 import { compact, deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
+import type { WatchCreateRequest, WatchRequest, WatchResponse } from "../../../src/codec/gen/plain.ts";
 import type { PlainInit } from "../../../src/codec/services.ts";
-import type { WatchCreateRequest, WatchRequest, WatchResponse } from "../../../src/gen/plain.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { metricIn, type ProxyFixture, withProxy } from "./with-proxy.ts";
 

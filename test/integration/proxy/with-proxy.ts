@@ -1,10 +1,10 @@
 /** Test fixture: an in-memory server, a proxy in front of it, and a client for each. */
 import { Client } from "../../../src/client/client.ts";
-import { parseArgv } from "../../../src/lib/command-line/flags.ts";
+import { parseArgv } from "../../../src/cmd/flags/flags.ts";
+import { type RunningProxy, startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
+import { proxyFlags } from "../../../src/cmd/proxy/grpc/settings.ts";
+import { Etcd } from "../../../src/embed/npm/etcd.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { Etcd } from "../../../src/library/etcd.ts";
-import { type RunningProxy, startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
-import { proxyFlags } from "../../../src/proxy/grpc/settings.ts";
 
 export interface ProxyFixture {
   readonly etcd: Etcd;

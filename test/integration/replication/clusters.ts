@@ -11,8 +11,8 @@ import type { AuthenticationOptions } from "../../../src/server/auth/authenticat
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";
 import { createRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
-import { openWal } from "../../../src/wal/open.ts";
-import { MemoryDatabase } from "../../support/memory-log-store.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
+import { MemoryDatabase } from "../../framework/memory-log-store.ts";
 import {
   createServerOnSharedLog,
   driveServer,
@@ -20,7 +20,7 @@ import {
   type TestServer,
   testServerOptions,
   testSettings,
-} from "../../support/test-server.ts";
+} from "../../framework/test-server.ts";
 
 export interface TestCluster {
   /** The first leader, then the followers. */

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeEntries } from "../../../src/codec/entry-record.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
 import type { Entry, LogPosition } from "../../../src/codec/raftpb/entry.ts";
-import { errors } from "../../../src/errors/table.ts";
 import type { LeaseId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import type { LogReader } from "../../../src/replication/log.ts";
-import { requestKinds } from "../../../src/requests/all-kinds.ts";
-import type { TestServer } from "../../support/test-server.ts";
+import { requestKinds } from "../../../src/state/requests/all-kinds.ts";
+import type { TestServer } from "../../framework/test-server.ts";
 import { clusters, raftLog, retainedBytesMax, sharedLog, type TestCluster } from "./clusters.ts";
 
 const idOf = ({ server }: TestServer): MemberId => server.cluster.localId;

@@ -1,22 +1,22 @@
 /** Applying an entry long after it was committed must not repeat effects that have ended since. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { proposed } from "../../../src/api/grpc/handler.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { authenticate } from "../../../src/requests/auth/authenticate.ts";
-import { authDisable } from "../../../src/requests/auth/disable.ts";
-import { authEnable } from "../../../src/requests/auth/enable.ts";
-import { authUserAdd } from "../../../src/requests/auth/user-add.ts";
-import { authUserGrantRole } from "../../../src/requests/auth/user-grant-role.ts";
-import { proposalOf } from "../../../src/requests/message-kind.ts";
-import { proposed } from "../../../src/rpc/handler.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import { SimpleTokens } from "../../../src/server/auth/simple-tokens.ts";
 import { fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { recordingWal, startTestServer, testSettings } from "../../support/test-server.ts";
+import { authenticate } from "../../../src/state/requests/auth/authenticate.ts";
+import { authDisable } from "../../../src/state/requests/auth/disable.ts";
+import { authEnable } from "../../../src/state/requests/auth/enable.ts";
+import { authUserAdd } from "../../../src/state/requests/auth/user-add.ts";
+import { authUserGrantRole } from "../../../src/state/requests/auth/user-grant-role.ts";
+import { proposalOf } from "../../../src/state/requests/message-kind.ts";
+import { recordingWal, startTestServer, testSettings } from "../../framework/test-server.ts";
 import { type Conditions, raftLog, sharedLog } from "./clusters.ts";
 
 const ttlMs = 8_000;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { AlarmType } from "../../../src/gen/services.ts";
+import { AlarmType } from "../../../src/codec/gen/services.ts";
 import { createLogger } from "../../../src/lib/logger.ts";
 import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
-import { alarmChange } from "../../../src/requests/alarm/alarm.ts";
-import { MemoryDatabase } from "../../support/memory-log-store.ts";
+import { alarmChange } from "../../../src/state/requests/alarm/alarm.ts";
+import { MemoryDatabase } from "../../framework/memory-log-store.ts";
 import { sharedLog } from "./clusters.ts";
 
 /** The timeout is generous, for busy hosts. */

@@ -19,7 +19,7 @@ import {
   RangeResponseSchema,
   TxnRequestSchema,
   WatchRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";

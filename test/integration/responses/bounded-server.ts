@@ -1,18 +1,18 @@
 /** An in-process member behind real sockets, with small send budgets. */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { createHttpHandler } from "../../../src/http/app.ts";
-import { maxReceiveBytes, testHttpOptions } from "../../../src/http/testing/test-app.ts";
-import { createAuthenticator } from "../../../src/rpc/caller.ts";
-import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
-import { createRoutes } from "../../../src/rpc/services.ts";
-import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { createAuthenticator } from "../../../src/api/grpc/caller.ts";
+import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
+import { createRoutes } from "../../../src/api/grpc/services.ts";
+import { createHttpHandler } from "../../../src/api/http/app.ts";
+import { maxReceiveBytes, testHttpOptions } from "../../../src/api/http/testing/test-app.ts";
+import { PutRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { SendLimits } from "../../../src/transport/admission/send-budget.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { startTestServer } from "../../support/test-server.ts";
+import { startTestServer } from "../../framework/test-server.ts";
 
 const KiB = 1024;
 

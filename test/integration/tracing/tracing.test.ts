@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { SpanExporter } from "../../../src/rpc/span-exporter.ts";
+import { SpanExporter } from "../../../src/api/grpc/span-exporter.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { httpPost, postJson } from "../../support/http.ts";
-import { cleanEnvironment, type ServerProcess } from "../../support/server-process.ts";
-import { startFromSource } from "../../support/source-server.ts";
+import { httpPost, postJson } from "../../framework/http.ts";
+import { cleanEnvironment, type ServerProcess } from "../../framework/server-process.ts";
+import { startFromSource } from "../../framework/source-server.ts";
 import { Collector, type ReceivedSpan } from "./collector.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");

@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import { readFileSync, realpathSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { engineOptions } from "../../../src/runtime/engine-options.ts";
-import { exec } from "../../support/exec.ts";
-import { httpGet, postJson } from "../../support/http.ts";
-import { repository } from "../../support/paths.ts";
-import { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { Stopwatch } from "../../support/stopwatch.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { TestClient } from "../../support/test-client.ts";
+import { engineOptions } from "../../../src/lib/runtime/engine-options.ts";
+import { exec } from "../../framework/exec.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import { repository } from "../../framework/paths.ts";
+import { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { Stopwatch } from "../../framework/stopwatch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { TestClient } from "../../framework/test-client.ts";
 
 const { binary, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });

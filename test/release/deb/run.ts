@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, lstatSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Debian } from "../../support/debian.ts";
-import { freePort } from "../../support/ports.ts";
-import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
-import { eventually, Report } from "../../support/report.ts";
+import { Debian } from "../../framework/debian.ts";
+import { freePort } from "../../framework/ports.ts";
+import { architecture, setUpReleaseSuite } from "../../framework/release-suite.ts";
+import { eventually, Report } from "../../framework/report.ts";
 import { checkRunbook } from "./runbook.ts";
 
 const { file, dir } = setUpReleaseSuite("deb", {

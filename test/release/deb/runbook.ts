@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Debian } from "../../support/debian.ts";
-import { sessionOf } from "../../support/document-session.ts";
-import type { Report } from "../../support/report.ts";
+import type { Debian } from "../../framework/debian.ts";
+import { sessionOf } from "../../framework/document-session.ts";
+import type { Report } from "../../framework/report.ts";
 
 /** The chroot has no init process. This stand-in runs the packaged unit's command with its user and directories. */
 const systemctl = `#!/bin/bash

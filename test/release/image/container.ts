@@ -5,8 +5,8 @@
  */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
-import { eventually } from "../../support/report.ts";
+import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
 
 export interface ContainerOptions {
   /** Overrides the image's command. */

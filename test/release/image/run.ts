@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { mustExec } from "../../support/exec.ts";
-import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
-import { Report } from "../../support/report.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { architecture, setUpReleaseSuite } from "../../framework/release-suite.ts";
+import { Report } from "../../framework/report.ts";
 import { Bundle, type Container, type ContainerOptions } from "./container.ts";
 import { startRegistry } from "./registry.ts";
 

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { EtcdCluster } from "../../../src/library/index.ts";
-import { CodeBlocks } from "../../support/document-session.ts";
-import { exec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { fetchBinary, node } from "../../support/runtimes.ts";
+import { EtcdCluster } from "../../../src/embed/npm/index.ts";
+import { CodeBlocks } from "../../framework/document-session.ts";
+import { exec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { fetchBinary, node } from "../../framework/runtimes.ts";
 import { Service } from "./examples.ts";
 
 /** The first has only declarations, and test/tidy checks the sample of the second. */

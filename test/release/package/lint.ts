@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { exec } from "../../support/exec.ts";
-import type { Report } from "../../support/report.ts";
-import { fetchBinary } from "../../support/runtimes.ts";
+import { exec } from "../../framework/exec.ts";
+import type { Report } from "../../framework/report.ts";
+import { fetchBinary } from "../../framework/runtimes.ts";
 
 const publint = { name: "publint", version: "0.3.25" };
 const attw = { name: "@arethetypeswrong/cli", version: "0.18.5", command: "attw" };

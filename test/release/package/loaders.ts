@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Etcd } from "../../../src/library/index.ts";
+import { Etcd } from "../../../src/embed/npm/index.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
-import { exec, mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
-import type { Report } from "../../support/report.ts";
-import { deno, fetchBinary, node } from "../../support/runtimes.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
+import type { Report } from "../../framework/report.ts";
+import { deno, fetchBinary, node } from "../../framework/runtimes.ts";
 
 const timeoutMs = 300_000;
 

@@ -7,10 +7,10 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
-import { exec } from "../../support/exec.ts";
-import { repository, toolsDir } from "../../support/paths.ts";
-import { deno, fetchBinary, type NpmBinary, node } from "../../support/runtimes.ts";
-import { scratchDir } from "../../support/scratch.ts";
+import { exec } from "../../framework/exec.ts";
+import { repository, toolsDir } from "../../framework/paths.ts";
+import { deno, fetchBinary, type NpmBinary, node } from "../../framework/runtimes.ts";
+import { scratchDir } from "../../framework/scratch.ts";
 import { batchesOf, runsOn } from "./selection.ts";
 
 interface Counts {

@@ -1,14 +1,14 @@
 /** Selects the test files that Deno and Node run. `npm test` runs all files on Bun. Each pattern is a path prefix. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { repository } from "../../support/paths.ts";
+import { repository } from "../../framework/paths.ts";
 
 /** Checks of sources and documents, the suites' own tools, and the long simulations, which use no real clock, disk or network. */
 const bunOnly = [
   "src/raft/simulation",
   "test/compat/",
   "test/e2e/chart/",
-  "test/e2e/readme/",
+  "test/e2e/docs/readme/",
   "test/fuzz/",
   "test/release/console-bundle",
   "test/release/log-fields",
@@ -21,38 +21,38 @@ const bunOnly = [
   "test/sim/shared/shared-simulation",
   "test/sim/simulation",
   "test/sim/trace/",
-  "test/support/",
+  "test/framework/",
   "test/tidy/",
 ];
 
 /** Logic that receives its clock, disk and network as parameters. Deno and Node both use V8, so one of them is enough. */
 const engineOnly = [
-  "src/auth/",
-  "src/bbolt/",
-  "src/errors/",
-  "src/etcd-wal/",
-  "src/lease/",
-  "src/membership/",
-  "src/mvcc/",
+  "src/state/auth/",
+  "src/storage/bbolt/",
+  "src/codec/errors/",
+  "src/storage/etcd-wal/",
+  "src/state/lease/",
+  "src/state/membership/",
+  "src/state/mvcc/",
   "src/raft/",
   "src/replication/raft/",
-  "src/requests/",
-  "src/rpc/",
+  "src/state/requests/",
+  "src/api/grpc/",
   "src/server/",
   "src/state/",
-  "src/wal/",
+  "src/storage/wal/",
   "test/sim/",
 ];
 
 /** Tests in those directories that use sockets, files, threads, SQLite or cryptographic keys. */
 const everywhere = [
-  "src/mvcc/model",
-  "src/mvcc/watch/watch-model",
-  "src/rpc/kv/txn-response-limit",
-  "src/rpc/maintenance/",
-  "src/rpc/reflection/",
+  "src/state/mvcc/model",
+  "src/state/mvcc/watch/watch-model",
+  "src/api/grpc/kv/txn-response-limit",
+  "src/api/grpc/maintenance/",
+  "src/api/grpc/reflection/",
   "src/server/auth/",
-  "src/wal/real-disk",
+  "src/storage/wal/real-disk",
   "test/robustness/crash/store-ahead",
 ];
 

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
-import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
-import { Auth, Lease } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
+import { Auth, Lease } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { eventually } from "../../framework/report.ts";
+import type { TestClient } from "../../framework/test-client.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../../robustness/faults/faults.ts";
 import { ViolationError } from "../../robustness/faults/revisions.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { eventually } from "../../support/report.ts";
-import type { TestClient } from "../../support/test-client.ts";
 import { agreedState } from "../state.ts";
 
 /** Number of entries between snapshots. */

@@ -5,17 +5,17 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { mustExec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
+import { seedFrom } from "../../framework/random.ts";
+import { releasedBinary, releasedVersions } from "../../framework/released.ts";
+import { Report } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { buildGoBinary } from "../../framework/tools.ts";
 import { FaultRun } from "../../robustness/faults/fault-run.ts";
 import type { NemesisContext } from "../../robustness/faults/faults.ts";
 import { printReport } from "../../robustness/faults/print-report.ts";
-import { mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
-import { seedFrom } from "../../support/random.ts";
-import { releasedBinary, releasedVersions } from "../../support/released.ts";
-import { Report } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { buildGoBinary } from "../../support/tools.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 
 const { options, binary, dir } = setUpSuite(

@@ -1,7 +1,7 @@
 /** The calls that are specific to the crash suite, over a single connection. */
-import { KV, Lease, Maintenance } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { type GrpcCall, GrpcClient } from "../../support/grpc-client.ts";
-import { bytesOf, type Event, eventOf, type Row, TestClient, textOf } from "../../support/test-client.ts";
+import { KV, Lease, Maintenance } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { type GrpcCall, GrpcClient } from "../../framework/grpc-client.ts";
+import { bytesOf, type Event, eventOf, type Row, TestClient, textOf } from "../../framework/test-client.ts";
 
 /** A change to one key. An undefined `value` means a delete. */
 export type Change = Omit<Event, "revision">;

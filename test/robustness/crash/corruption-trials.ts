@@ -1,11 +1,11 @@
 /** Corrupts copies of a data directory, starts the server on each and checks its behaviour. */
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
-import { jumpRevisions } from "../../../src/mvcc/types.ts";
-import type { Random } from "../../support/random.ts";
-import type { Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { printTable } from "../../support/table.ts";
+import { jumpRevisions } from "../../../src/state/mvcc/types.ts";
+import type { Random } from "../../framework/random.ts";
+import type { Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { printTable } from "../../framework/table.ts";
 import { Api } from "./api.ts";
 import { type Corruption, changeBytes, endOfData, truncateTo, zeroFrom } from "./corruption.ts";
 import { type KillOptions, sleep, Trial } from "./kill-trials.ts";

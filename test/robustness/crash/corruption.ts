@@ -1,7 +1,7 @@
 /** File corruption helpers. */
 import { closeSync, openSync, readFileSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
 import { basename } from "node:path";
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 
 export interface Corruption {
   readonly file: string;

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
-import { SmallDisk } from "../../support/cluster/small-disk.ts";
-import { mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
-import { type Report, until } from "../../support/report.ts";
+import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
+import { SmallDisk } from "../../framework/cluster/small-disk.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { type Report, until } from "../../framework/report.ts";
 
 const MiB = 1024 * 1024;
 /** The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes. */

@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { killOnExit } from "../../support/exec.ts";
+import { killOnExit } from "../../framework/exec.ts";
 
 /** Returns why disk stalls cannot be simulated on this host, or undefined if they can. */
 export function stallsUnsupportedReason(): string | undefined {

@@ -7,10 +7,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
-import { flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
-import { SmallDisk } from "../../support/cluster/small-disk.ts";
-import { type Report, until } from "../../support/report.ts";
+import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
+import { SmallDisk } from "../../framework/cluster/small-disk.ts";
+import { type Report, until } from "../../framework/report.ts";
 
 const MiB = 1024 * 1024;
 const noSpace = /database space exceeded/;

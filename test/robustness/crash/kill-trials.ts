@@ -1,6 +1,6 @@
-import type { Random } from "../../support/random.ts";
-import { eventually } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import type { Random } from "../../framework/random.ts";
+import { eventually } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { Api } from "./api.ts";
 import { type LeaseRestart, LeaseTracker } from "./lease-tracker.ts";
 import { Model } from "./model.ts";

@@ -4,7 +4,7 @@
  */
 import { WrongDataError } from "./model.ts";
 
-/** How much a kill may extend a lease: by the bound in src/lease/DESIGN.md, or to its full TTL as in etcd. */
+/** How much a kill may extend a lease: by the bound in src/state/lease/DESIGN.md, or to its full TTL as in etcd. */
 export type LeaseRestart = "bounded" | "full";
 
 interface Lease {

@@ -1,7 +1,7 @@
 /**
  * Reference model of the server's data: the history of all keys by revision, and the states derived from it.
  */
-import type { Event, Row } from "../../support/test-client.ts";
+import type { Event, Row } from "../../framework/test-client.ts";
 import type { Change } from "./api.ts";
 
 /** The server returned data that contradicts the model. */

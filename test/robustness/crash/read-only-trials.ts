@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, truncateSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { flagsOf } from "../../support/cluster/cluster.ts";
-import { ClusterMember } from "../../support/cluster/member.ts";
-import { exec, mustExec } from "../../support/exec.ts";
-import { type Report, skip } from "../../support/report.ts";
+import { flagsOf } from "../../framework/cluster/cluster.ts";
+import { ClusterMember } from "../../framework/cluster/member.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { type Report, skip } from "../../framework/report.ts";
 
 const diskBytes = 128 * 1024 * 1024;
 const writers = 16;

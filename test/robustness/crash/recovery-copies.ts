@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember, Settings } from "../../support/cluster/member.ts";
-import { eventually } from "../../support/report.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
+import { eventually } from "../../framework/report.ts";
 
 export type WalState = "intact" | "short" | "corrupt" | "missing";
 export type DatabaseState = "intact" | "behind" | "corrupt" | "missing";

@@ -1,9 +1,9 @@
 /** `npm run suite -- crash`: tests kills, corruption and disk stalls. See DESIGN.md for the checks. */
 import { join } from "node:path";
-import { Random, seedFrom } from "../../support/random.ts";
-import { Report } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { Random, seedFrom } from "../../framework/random.ts";
+import { Report } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { corruptionTrials } from "./corruption-trials.ts";
 import { diskBudgetTrials } from "./disk-budget-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";

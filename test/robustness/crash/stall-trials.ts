@@ -1,9 +1,9 @@
 /** Tests stalled and slow disks under the same workload as the kill trials. */
 import { join } from "node:path";
-import { httpGet } from "../../support/http.ts";
-import type { Random } from "../../support/random.ts";
-import { type Report, skip } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
+import { httpGet } from "../../framework/http.ts";
+import type { Random } from "../../framework/random.ts";
+import { type Report, skip } from "../../framework/report.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
 import { Api } from "./api.ts";
 import { DiskStall, filesOf, type Part, stallsUnsupportedReason } from "./disk-stall.ts";
 import { type KillOptions, sleep, Trial } from "./kill-trials.ts";

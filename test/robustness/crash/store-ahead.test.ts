@@ -8,13 +8,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
-import { resolveDataPaths } from "../../../src/datadir/data-paths.ts";
-import { exportToEtcd } from "../../../src/datadir/export-etcd.ts";
+import { Etcd } from "../../../src/embed/npm/index.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { Etcd } from "../../../src/library/index.ts";
-import { openWal } from "../../../src/wal/open.ts";
-import type { WalBatch, WalContents } from "../../../src/wal/wal.ts";
+import { resolveDataPaths } from "../../../src/server/datadir/data-paths.ts";
+import { exportToEtcd } from "../../../src/server/datadir/export-etcd.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
+import type { WalBatch, WalContents } from "../../../src/storage/wal/wal.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-ahead-"));
 after(() => rmSync(root, { recursive: true, force: true }));

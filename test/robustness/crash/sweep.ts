@@ -1,14 +1,14 @@
 /** Corrupts the bytes of a store one at a time. See DESIGN.md for the expected behaviour. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { Prng } from "../../../src/lib/prng.ts";
 import {
   randomMask,
   storeToSweep,
   tryByte,
   violationIn,
-} from "../../../src/backend/testing/corruption-sweep.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { printTable } from "../../support/table.ts";
+} from "../../../src/storage/backend/testing/corruption-sweep.ts";
+import { printTable } from "../../framework/table.ts";
 
 export async function sweepStore(
   dir: string,

@@ -1,8 +1,8 @@
 /** Runs `verify` against a fake server: it must accept correct data and reject each kind of violation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Random } from "../../support/random.ts";
-import type { Event } from "../../support/test-client.ts";
+import { Random } from "../../framework/random.ts";
+import type { Event } from "../../framework/test-client.ts";
 import type { Api, Change } from "./api.ts";
 import { LeaseTracker } from "./lease-tracker.ts";
 import { Model, WrongDataError } from "./model.ts";

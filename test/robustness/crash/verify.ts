@@ -1,9 +1,9 @@
 /** Verifies a restarted server against the model. See DESIGN.md for the checks. */
-import { jumpRevisions } from "../../../src/mvcc/types.ts";
-import { GrpcError } from "../../support/grpc-client.ts";
-import type { Random } from "../../support/random.ts";
-import { withTimeout } from "../../support/report.ts";
-import type { Event } from "../../support/test-client.ts";
+import { jumpRevisions } from "../../../src/state/mvcc/types.ts";
+import { GrpcError } from "../../framework/grpc-client.ts";
+import type { Random } from "../../framework/random.ts";
+import { withTimeout } from "../../framework/report.ts";
+import type { Event } from "../../framework/test-client.ts";
 import type { Api, Change } from "./api.ts";
 import type { LeaseTracker } from "./lease-tracker.ts";
 import { byRevision, checkRows, type Model, sameChanges, show, WrongDataError } from "./model.ts";

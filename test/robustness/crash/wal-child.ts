@@ -2,7 +2,7 @@
 
 import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
-import { openWal } from "../../../src/wal/open.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
 import { contentOf, killMetadata, killSegmentBytes } from "./wal-kill.ts";
 
 const [dir, seedText] = process.argv.slice(2);

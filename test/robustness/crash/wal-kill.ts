@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { openWal } from "../../../src/wal/open.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
 
 export const killMetadata = Uint8Array.from([7]);
 export const killSegmentBytes = 512 * 1024;

@@ -3,7 +3,7 @@
  * [kills]`. Each run simulates a power failure at every second disk operation. Each kill sends SIGKILL to a
  * real process. On the first violation, prints the seed and exits with status 1.
  */
-import { crashTrial } from "../../../src/wal/testing/crash-trial.ts";
+import { crashTrial } from "../../../src/storage/wal/testing/crash-trial.ts";
 import { killTrials } from "./wal-kill.ts";
 
 const [seed = 1, runs = 40, kills = 30] = process.argv.slice(2).map(Number);

@@ -2,9 +2,9 @@
  * A concurrent workload that records every operation. Each worker owns its keys and has one operation in
  * flight at a time, so it knows their exact values as long as the server responds.
  */
-import { deadlineExceeded, GrpcError, unavailable } from "../../support/grpc-client.ts";
-import type { Random } from "../../support/random.ts";
-import type { Event } from "../../support/test-client.ts";
+import { deadlineExceeded, GrpcError, unavailable } from "../../framework/grpc-client.ts";
+import type { Random } from "../../framework/random.ts";
+import type { Event } from "../../framework/test-client.ts";
 import type { Api, Change } from "./api.ts";
 import type { LeaseTracker } from "./lease-tracker.ts";
 import { type Model, show, WrongDataError } from "./model.ts";

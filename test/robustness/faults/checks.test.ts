@@ -1,7 +1,7 @@
 /** Tests that the fault run's checkers detect injected violations. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
+import type { RegisterOp, RegisterResult } from "../../framework/linearizability/history.ts";
 import { longestGaps } from "./faults.ts";
 import { RegisterKeys } from "./register-keys.ts";
 import { Revisions, ViolationError } from "./revisions.ts";

@@ -2,8 +2,8 @@
  * Clients for a fault run: register clients, whose calls are checked for linearizability, and bulk writers of
  * larger values.
  */
-import type { RegisterOp } from "../../support/linearizability/history.ts";
-import type { Random } from "../../support/random.ts";
+import type { RegisterOp } from "../../framework/linearizability/history.ts";
+import type { Random } from "../../framework/random.ts";
 import { EndpointClient } from "./endpoint-client.ts";
 import type { RegisterKeys } from "./register-keys.ts";
 import { type Change, decodeResponse, putAll, requestOf, revisionOfTxn } from "./requests.ts";

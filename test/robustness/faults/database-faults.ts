@@ -1,6 +1,6 @@
 /** The faults of a shared log's database, and of the links to it. None of them may lose a commit. */
-import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
-import type { Random } from "../../support/random.ts";
+import type { SharedDatabase } from "../../framework/cluster/shared-database.ts";
+import type { Random } from "../../framework/random.ts";
 
 /** A fault that has started. */
 export interface StartedFault {

@@ -1,7 +1,7 @@
 /** A client that knows all endpoints, sticks to one, and fails over to a random one on error. */
-import { GrpcClient, GrpcError } from "../../support/grpc-client.ts";
-import type { Random } from "../../support/random.ts";
-import { withTimeout } from "../../support/report.ts";
+import { GrpcClient, GrpcError } from "../../framework/grpc-client.ts";
+import type { Random } from "../../framework/random.ts";
+import { withTimeout } from "../../framework/report.ts";
 
 export type Outcome =
   | { readonly kind: "response"; readonly bytes: Uint8Array }

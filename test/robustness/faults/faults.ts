@@ -1,12 +1,12 @@
 /** Seeded fault injection: kills, pauses, network partitions, full disks and database faults, several at a time. */
 import { rmSync } from "node:fs";
-import type { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import type { CutKind, PeerNetwork } from "../../support/cluster/peer-network.ts";
-import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
-import type { SmallDisk } from "../../support/cluster/small-disk.ts";
-import type { Random } from "../../support/random.ts";
-import { describeExit } from "../../support/server-process.ts";
+import type { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import type { CutKind, PeerNetwork } from "../../framework/cluster/peer-network.ts";
+import type { SharedDatabase } from "../../framework/cluster/shared-database.ts";
+import type { SmallDisk } from "../../framework/cluster/small-disk.ts";
+import type { Random } from "../../framework/random.ts";
+import { describeExit } from "../../framework/server-process.ts";
 import { DatabaseFaults } from "./database-faults.ts";
 
 /** The cluster and network into which faults are injected. */

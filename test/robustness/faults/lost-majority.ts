@@ -4,9 +4,9 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../support/cluster/cluster.ts";
-import type { ClusterMember } from "../../support/cluster/member.ts";
-import { eventually, retryUntilSuccess } from "../../support/report.ts";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { eventually, retryUntilSuccess } from "../../framework/report.ts";
 import { ViolationError } from "./revisions.ts";
 
 const keys = 300;

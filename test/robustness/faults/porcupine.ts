@@ -1,9 +1,9 @@
 /** Cross-checks the suite's own linearizability checker with porcupine, which etcd's robustness tests use. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { mustExec } from "../../support/exec.ts";
-import type { RegisterCall } from "../../support/linearizability/history.ts";
-import { buildGoBinary } from "../../support/tools.ts";
+import { mustExec } from "../../framework/exec.ts";
+import type { RegisterCall } from "../../framework/linearizability/history.ts";
+import { buildGoBinary } from "../../framework/tools.ts";
 
 /** Minimum fraction of histories that porcupine must decide before its timeout. */
 const decidedFractionMin = 0.9;

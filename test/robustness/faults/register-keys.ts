@@ -2,9 +2,9 @@
  * The register keys in use. A key is retired after a fixed number of calls, and its history is checked once
  * the last call completes. This keeps histories short and memory use constant however long the run is.
  */
-import { History, type RegisterCall, type RegisterOp } from "../../support/linearizability/history.ts";
-import { checkLinearizable } from "../../support/linearizability/linearizability.ts";
-import type { Random } from "../../support/random.ts";
+import { History, type RegisterCall, type RegisterOp } from "../../framework/linearizability/history.ts";
+import { checkLinearizable } from "../../framework/linearizability/linearizability.ts";
+import type { Random } from "../../framework/random.ts";
 import { ViolationError } from "./revisions.ts";
 
 const callsPerKey = 120;

@@ -1,8 +1,8 @@
 /** Encodes the requests of a fault run and decodes their responses. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
-import { bytesOf, textOf } from "../../support/test-client.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { RegisterOp, RegisterResult } from "../../framework/linearizability/history.ts";
+import { bytesOf, textOf } from "../../framework/test-client.ts";
 
 /** A change to one key. An undefined `value` means a delete. */
 export interface Change {

@@ -4,11 +4,11 @@
  */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
-import { SharedDatabase } from "../../support/cluster/shared-database.ts";
-import { seedFrom } from "../../support/random.ts";
-import { Report } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { SharedDatabase } from "../../framework/cluster/shared-database.ts";
+import { seedFrom } from "../../framework/random.ts";
+import { Report } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { FaultRun } from "./fault-run.ts";
 import { Faults, type NemesisContext } from "./faults.ts";
 import { lostMajority } from "./lost-majority.ts";

@@ -2,9 +2,9 @@
  * Watches all keys across any number of streams and members, and checks that every revision arrives once, in
  * order and complete.
  */
-import type { WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { GrpcClient } from "../../support/grpc-client.ts";
-import { eventOf, TestClient } from "../../support/test-client.ts";
+import type { WatchResponse } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { GrpcClient } from "../../framework/grpc-client.ts";
+import { eventOf, TestClient } from "../../framework/test-client.ts";
 import type { Change } from "./requests.ts";
 import { type Revisions, ViolationError } from "./revisions.ts";
 

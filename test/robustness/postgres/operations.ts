@@ -1,12 +1,12 @@
 /** What an operator sees of a shared log: health checks, Status, metrics and the hints of `etclite ctl`. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { exec } from "../../support/exec.ts";
-import { httpGet, httpPost, postJson } from "../../support/http.ts";
-import { freePort } from "../../support/ports.ts";
-import { ownerPassword, PostgresServer } from "../../support/postgres.ts";
-import { eventually, type Report } from "../../support/report.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { exec } from "../../framework/exec.ts";
+import { httpGet, httpPost, postJson } from "../../framework/http.ts";
+import { freePort } from "../../framework/ports.ts";
+import { ownerPassword, PostgresServer } from "../../framework/postgres.ts";
+import { eventually, type Report } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import type { Part } from "./part.ts";
 
 interface Member extends Pick<ServerProcess, "clientPort" | "peerPort"> {

@@ -1,5 +1,5 @@
 /** What a part of the suite `postgres` receives. */
-import type { Report } from "../../support/report.ts";
+import type { Report } from "../../framework/report.ts";
 
 export interface PartContext {
   /** Prefixes each check with the part's name. */

@@ -2,10 +2,10 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { killAllPostgres } from "../../support/postgres.ts";
-import { seedFrom } from "../../support/random.ts";
-import { Report } from "../../support/report.ts";
-import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
+import { killAllPostgres } from "../../framework/postgres.ts";
+import { seedFrom } from "../../framework/random.ts";
+import { Report } from "../../framework/report.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../framework/scratch.ts";
 import { memberErrors } from "./members/errors.ts";
 import { laggingStandby } from "./members/lagging.ts";
 import { connections, outages } from "./members/outages.ts";

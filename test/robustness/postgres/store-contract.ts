@@ -7,10 +7,10 @@ import {
   logStoreContract,
   readFrom,
   testRecord,
-} from "../../support/log-store-contract.ts";
-import { PostgresServer, postgresUrl, startPgBouncer, startPgpool } from "../../support/postgres.ts";
-import { PostgresLink } from "../../support/postgres-link.ts";
-import { eventually, type Report } from "../../support/report.ts";
+} from "../../framework/log-store-contract.ts";
+import { PostgresServer, postgresUrl, startPgBouncer, startPgpool } from "../../framework/postgres.ts";
+import { PostgresLink } from "../../framework/postgres-link.ts";
+import { eventually, type Report } from "../../framework/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 

@@ -15,11 +15,17 @@ import {
   testClusterId,
   testRecord,
   testSnapshot,
-} from "../../support/log-store-contract.ts";
-import { freePort } from "../../support/ports.ts";
-import { owner, ownerPassword, PostgresServer, postgresUrl, startPgBouncer } from "../../support/postgres.ts";
-import { PostgresLink } from "../../support/postgres-link.ts";
-import type { Report } from "../../support/report.ts";
+} from "../../framework/log-store-contract.ts";
+import { freePort } from "../../framework/ports.ts";
+import {
+  owner,
+  ownerPassword,
+  PostgresServer,
+  postgresUrl,
+  startPgBouncer,
+} from "../../framework/postgres.ts";
+import { PostgresLink } from "../../framework/postgres-link.ts";
+import type { Report } from "../../framework/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 

@@ -13,10 +13,10 @@ import {
   testBytes,
   testRecord,
   testSnapshot,
-} from "../../support/log-store-contract.ts";
-import { owner, PostgresServer, postgresUrl } from "../../support/postgres.ts";
-import { PostgresLink } from "../../support/postgres-link.ts";
-import { eventually } from "../../support/report.ts";
+} from "../../framework/log-store-contract.ts";
+import { owner, PostgresServer, postgresUrl } from "../../framework/postgres.ts";
+import { PostgresLink } from "../../framework/postgres-link.ts";
+import { eventually } from "../../framework/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 

@@ -1,4 +1,4 @@
-import { exec } from "../../support/exec.ts";
+import { exec } from "../../framework/exec.ts";
 import type { Trial } from "../crash/kill-trials.ts";
 import { WrongDataError } from "../crash/model.ts";
 import type { Journal } from "../crash/workload.ts";

@@ -1,8 +1,8 @@
 /** Grows the WAL without changing the store, so that the workload soon triggers a segment rollover. */
 import { statSync } from "node:fs";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
-import { bytesOf, TestClient } from "../../support/test-client.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
+import { bytesOf, TestClient } from "../../framework/test-client.ts";
 import { lastSegment } from "../crash/corruption-trials.ts";
 
 /** Size of a WAL segment. */

@@ -4,8 +4,8 @@
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { freePort } from "../../support/ports.ts";
-import { type ServerOptions, ServerProcess } from "../../support/server-process.ts";
+import { freePort } from "../../framework/ports.ts";
+import { type ServerOptions, ServerProcess } from "../../framework/server-process.ts";
 import { Api } from "../crash/api.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { checkDir } from "./checks.ts";

@@ -6,9 +6,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import type { Random } from "../../support/random.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
-import { buildGoBinary } from "../../support/tools.ts";
+import type { Random } from "../../framework/random.ts";
+import type { ServerProcess } from "../../framework/server-process.ts";
+import { buildGoBinary } from "../../framework/tools.ts";
 
 /** Number of power failures that lost file contents, directory entries, or nothing. */
 export interface LossStats {

@@ -2,10 +2,10 @@
  * `npm run suite -- power`: simulates power failures that lose unsynced writes. See DESIGN.md for the checks.
  */
 import { join } from "node:path";
-import { Random, seedFrom } from "../../support/random.ts";
-import { Report, skip } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
+import { Random, seedFrom } from "../../framework/random.ts";
+import { Report, skip } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import { powerDiskUnsupportedReason } from "./power-disk.ts";

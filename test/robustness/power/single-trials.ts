@@ -1,6 +1,6 @@
 /** Injects repeated power failures into a single member under load. */
 import { mkdirSync } from "node:fs";
-import { ServerProcess } from "../../support/server-process.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
 import { checkData, checkDir } from "./checks.ts";
 import { fillSegment, fillUntilExit } from "./fill-log.ts";

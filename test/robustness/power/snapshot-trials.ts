@@ -5,8 +5,8 @@
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { freePort } from "../../support/ports.ts";
-import { ServerProcess } from "../../support/server-process.ts";
+import { freePort } from "../../framework/ports.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
 import { checkData, checkDir } from "./checks.ts";
 import { createLossStats, type FailurePoint, formatLossStats, PowerDisk } from "./power-disk.ts";

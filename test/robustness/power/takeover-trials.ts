@@ -1,7 +1,7 @@
 /** Injects power failures before, during and after the import of an etcd data directory. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { tool } from "../../support/tools.ts";
+import { tool } from "../../framework/tools.ts";
 import { compare } from "../crash/corruption-trials.ts";
 import { Trial } from "../crash/kill-trials.ts";
 import { WrongDataError } from "../crash/model.ts";

@@ -1,4 +1,4 @@
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 
 /** Options common to all scenarios of the suite. */
 export interface TrialOptions {

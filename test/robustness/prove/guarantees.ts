@@ -73,14 +73,14 @@ export const guarantees: readonly Guarantee[] = [
     statement: "A successful Lock call means that the caller holds the lock.",
     method:
       "On a single member, leases expire or are revoked and calls are cancelled while callers wait for the lock.",
-    command: "bun test ./src/rpc/lock ./src/rpc/election",
+    command: "bun test ./src/api/grpc/lock ./src/api/grpc/election",
     ...tests,
   },
   {
     statement: "Misbehaving clients and peers use bounded memory and CPU time.",
     method: "Tests leave responses unread, flood the server with frames and send malformed streams.",
     command:
-      "bun test ./test/integration/responses ./src/peers/hostile.test.ts ./src/peers/streams ./src/transport/http2",
+      "bun test ./test/integration/responses ./src/api/peer/hostile.test.ts ./src/api/peer/streams ./src/transport/http2",
     ...tests,
   },
   {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { repository } from "../../support/paths.ts";
+import { repository } from "../../framework/paths.ts";
 import { guarantees } from "./guarantees.ts";
 import { commitOf, formatResult, recordedResult, tableOf, withTable } from "./page.ts";
 

@@ -6,9 +6,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { haveChanges, lastCommit, unchangedSince } from "../../support/commits.ts";
-import { exec, mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
+import { haveChanges, lastCommit, unchangedSince } from "../../framework/commits.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
 import { guarantees } from "./guarantees.ts";
 import { commitOf, formatResult, recordedResult, tableOf, withTable } from "./page.ts";
 

@@ -4,7 +4,7 @@
 
 import { once } from "node:events";
 import { createWriteStream } from "node:fs";
-import { exec } from "../../support/exec.ts";
+import { exec } from "../../framework/exec.ts";
 import type { Operation } from "./history.ts";
 
 export interface Verdict {

@@ -1,5 +1,5 @@
 /** A client that runs list-append transactions sequentially and records them in the history. */
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import { EndpointClient } from "../faults/endpoint-client.ts";
 import type { History, MicroOp, Outcome } from "./history.ts";
 import type { ListKeys } from "./list-keys.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Random } from "../../support/random.ts";
+import { Random } from "../../framework/random.ts";
 import { History, type MicroOp } from "./history.ts";
 import { withLostAppend, withStaleRead } from "./injected-anomalies.ts";
 

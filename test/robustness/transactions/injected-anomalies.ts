@@ -1,5 +1,5 @@
 /** Injects anomalies into histories, which the checker must then reject. */
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 import type { MicroOp, Operation } from "./history.ts";
 
 /** An acknowledged append. `at` is the index of its completion in the history. */

@@ -2,7 +2,7 @@
  * The active keys and the values to append. Values are unique, so that a read identifies the appends that it
  * observed.
  */
-import type { Random } from "../../support/random.ts";
+import type { Random } from "../../framework/random.ts";
 
 /** The number of active keys is kept small, so that transactions conflict. */
 const keysInUse = 6;

@@ -1,8 +1,8 @@
 /** Maps list-append transactions to etcd requests. A key stores its list as space-separated numbers. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { KeyValue } from "../../../src/gen/mvccpb/kv_pb.ts";
-import { bytesOf, textOf } from "../../support/test-client.ts";
+import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { KeyValue } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
+import { bytesOf, textOf } from "../../framework/test-client.ts";
 import type { MicroOp } from "./history.ts";
 
 /** The state of a key at the time of a read. */

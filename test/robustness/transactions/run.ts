@@ -4,12 +4,12 @@
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { SmallDisk } from "../../support/cluster/small-disk.ts";
-import { Random, seedFrom } from "../../support/random.ts";
-import { Report } from "../../support/report.ts";
-import { keepScratchDirs } from "../../support/scratch.ts";
-import { setUpSuite } from "../../support/suite.ts";
-import { adya, tool } from "../../support/tools.ts";
+import { SmallDisk } from "../../framework/cluster/small-disk.ts";
+import { Random, seedFrom } from "../../framework/random.ts";
+import { Report } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { adya, tool } from "../../framework/tools.ts";
 import { checkHistory, writeHistory } from "./checker.ts";
 import { History } from "./history.ts";
 import { withLostAppend, withStaleRead } from "./injected-anomalies.ts";

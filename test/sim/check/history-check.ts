@@ -1,6 +1,6 @@
 /** Checks that the calls to each key are linearizable. */
-import type { History } from "../../support/linearizability/history.ts";
-import { checkLinearizable } from "../../support/linearizability/linearizability.ts";
+import type { History } from "../../framework/linearizability/history.ts";
+import { checkLinearizable } from "../../framework/linearizability/linearizability.ts";
 import { Violation } from "./violation.ts";
 
 export function checkHistories(history: History): void {

@@ -3,7 +3,7 @@
  * matches the key space at its header revision, and revisions never decrease across sequential calls.
  */
 
-import type { KeyValue } from "../../../src/gen/mvccpb/kv_pb.ts";
+import type { KeyValue } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { Truth, TruthKey } from "./truth.ts";
 import { Violation } from "./violation.ts";

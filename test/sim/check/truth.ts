@@ -10,14 +10,14 @@ import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
 import { type Entry, EntryType, type LogPosition } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { LeaseId, RaftIndex } from "../../../src/lib/ids.ts";
-import { compaction } from "../../../src/requests/kv/compaction.ts";
-import { deleteRange } from "../../../src/requests/kv/delete-range.ts";
-import { put } from "../../../src/requests/kv/put.ts";
-import { restoreJump, revisionJump } from "../../../src/requests/kv/revision-jump.ts";
-import { txn } from "../../../src/requests/kv/txn.ts";
-import { leaseGrant } from "../../../src/requests/lease/lease-grant.ts";
-import { leaseRevoke } from "../../../src/requests/lease/lease-revoke.ts";
-import { isIn } from "../../support/model/naive-etcd.ts";
+import { compaction } from "../../../src/state/requests/kv/compaction.ts";
+import { deleteRange } from "../../../src/state/requests/kv/delete-range.ts";
+import { put } from "../../../src/state/requests/kv/put.ts";
+import { restoreJump, revisionJump } from "../../../src/state/requests/kv/revision-jump.ts";
+import { txn } from "../../../src/state/requests/kv/txn.ts";
+import { leaseGrant } from "../../../src/state/requests/lease/lease-grant.ts";
+import { leaseRevoke } from "../../../src/state/requests/lease/lease-revoke.ts";
+import { isIn } from "../../framework/model/naive-etcd.ts";
 import { Violation } from "./violation.ts";
 
 export interface TruthKey {

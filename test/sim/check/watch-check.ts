@@ -1,6 +1,6 @@
 /** Checks that a watcher receives every event in its range exactly once and in order, across reconnects. */
-import type { WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
+import type { WatchResponse } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Event_EventType } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { jumpRevisions, type Truth, type TruthEvent } from "./truth.ts";
 import { Violation } from "./violation.ts";

@@ -2,7 +2,7 @@
  * The network between simulated clients and members. Requests and responses can be lost, and members can
  * crash during a call.
  */
-import { EtcdError, GrpcCode } from "../../../src/errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";

@@ -13,7 +13,7 @@ import {
   RequestOpSchema,
   TxnRequestSchema,
   TxnResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { anyMember, bytesOf, type Workload } from "./workload.ts";
 

@@ -12,7 +12,7 @@ import {
   LeaseTimeToLiveRequestSchema,
   LeaseTimeToLiveResponseSchema,
   PutRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { Violation } from "../check/violation.ts";
 import { anyMember, bytesOf, runClient, type Workload } from "./workload.ts";

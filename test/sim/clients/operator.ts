@@ -7,7 +7,7 @@ import {
   MemberListResponseSchema,
   MemberPromoteRequestSchema,
   MemberRemoveRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { urlOf } from "../world/sim-cluster.ts";
 import { anyMember, type Workload } from "./workload.ts";
 

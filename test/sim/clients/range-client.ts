@@ -12,7 +12,7 @@ import {
   TxnRequestSchema,
   type TxnResponse,
   TxnResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Violation } from "../check/violation.ts";
 import { anyMember, bytesOf, runClient, type Workload } from "./workload.ts";
 

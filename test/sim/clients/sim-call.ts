@@ -2,7 +2,7 @@
  * A gRPC call over the simulated network: the server-side call object, which forwards its output to the
  * client.
  */
-import type { EtcdError } from "../../../src/errors/etcd-error.ts";
+import type { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import type { GrpcCall, Metadata } from "../../../src/transport/grpc.ts";
 
 export interface CallEnds {

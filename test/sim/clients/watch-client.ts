@@ -1,6 +1,6 @@
 /** A client that watches a range, switching between members and resuming from its last revision. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { WatchRequestSchema, WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { WatchRequestSchema, WatchResponseSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { WatchCheck } from "../check/watch-check.ts";
 import type { OpenStream } from "./client-network.ts";
 import { anyMember, bytesOf, type Workload } from "./workload.ts";

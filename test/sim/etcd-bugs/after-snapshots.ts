@@ -1,16 +1,16 @@
 /** Scenarios around the installation of a leader's snapshot, and the etcd bugs that they detect. */
 import { create, toBinary } from "@bufbuild/protobuf";
-import type { Caller } from "../../../src/auth/caller.ts";
+import { PutRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { MessageInit, MessageName } from "../../../src/codec/messages.ts";
-import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { authEnable } from "../../../src/requests/auth/enable.ts";
-import { authUserAdd } from "../../../src/requests/auth/user-add.ts";
-import { authUserGrantRole } from "../../../src/requests/auth/user-grant-role.ts";
-import { put } from "../../../src/requests/kv/put.ts";
-import { type MessageKind, proposalOf } from "../../../src/requests/message-kind.ts";
-import type { ProposedRequest } from "../../../src/requests/request-kind.ts";
 import type { RaftServer } from "../../../src/server/raft-server.ts";
+import type { Caller } from "../../../src/state/auth/caller.ts";
+import { authEnable } from "../../../src/state/requests/auth/enable.ts";
+import { authUserAdd } from "../../../src/state/requests/auth/user-add.ts";
+import { authUserGrantRole } from "../../../src/state/requests/auth/user-grant-role.ts";
+import { put } from "../../../src/state/requests/kv/put.ts";
+import { type MessageKind, proposalOf } from "../../../src/state/requests/message-kind.ts";
+import type { ProposedRequest } from "../../../src/state/requests/request-kind.ts";
 import { MembersCheck } from "../check/members-check.ts";
 import { Truth } from "../check/truth.ts";
 import { bytesOf } from "../clients/workload.ts";

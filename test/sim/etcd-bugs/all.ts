@@ -2,8 +2,9 @@
  * The bugs in etcd's own list (its tests/robustness/README.md), each injected as the equivalent mistake in
  * etclite, with the test that must detect it.
  */
-import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
-import { WatchRun } from "../../../src/mvcc/testing/watch-run.ts";
+
+import { WatchRun } from "../../../src/state/mvcc/testing/watch-run.ts";
+import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
 import { planOf } from "../faults.ts";
 import { Simulation } from "../simulation.ts";
 import { bugsAfterSnapshots } from "./after-snapshots.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { repository } from "../../support/paths.ts";
+import { repository } from "../../framework/paths.ts";
 import { authenticateMeanwhile, defragmentMeanwhile, receiveTwice } from "./after-snapshots.ts";
 import { etcdBugs } from "./all.ts";
 import { find } from "./etcd-bug.ts";

@@ -1,10 +1,11 @@
 /** Equivalents of the etcd bugs that appear in simulated clusters under faults. */
-import type { Version } from "../../../src/backend/backend.ts";
+
 import type { TxnRequest } from "../../../src/codec/kv.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
 import type { Steps } from "../../../src/lib/steps.ts";
-import type { ChangeSlice } from "../../../src/mvcc/types.ts";
-import type { StoreWatcher } from "../../../src/mvcc/watch/watcher.ts";
+import type { ChangeSlice } from "../../../src/state/mvcc/types.ts";
+import type { StoreWatcher } from "../../../src/state/mvcc/watch/watcher.ts";
+import type { Version } from "../../../src/storage/backend/backend.ts";
 import type { InjectedBug } from "../injected-bug.ts";
 import { DurableStore } from "../world/durable-store.ts";
 import type { EtcdBugText } from "./etcd-bug.ts";

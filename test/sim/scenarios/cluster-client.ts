@@ -1,6 +1,6 @@
 /** A client for scripted scenario tests, on a network without faults. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import type { EtcdError } from "../../../src/errors/etcd-error.ts";
+import type { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import {
   DeleteRangeRequestSchema,
   DeleteRangeResponseSchema,
@@ -27,7 +27,7 @@ import {
   RangeStreamResponseSchema,
   StatusRequestSchema,
   StatusResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { ClientNetwork } from "../clients/client-network.ts";

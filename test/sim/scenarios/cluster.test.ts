@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { errors } from "../../../src/errors/table.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
 import {
   MemberRemoveRequestSchema,
   WatchRequestSchema,
   WatchResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster, type SimClusterOptions, urlOf } from "../world/sim-cluster.ts";

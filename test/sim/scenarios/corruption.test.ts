@@ -1,8 +1,8 @@
 /** A bit flips in one member's store. The cluster must detect it and block writes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../../src/errors/table.ts";
-import { AlarmType } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
+import { AlarmType } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";
 import type { CorruptionSettings } from "../../../src/server/corruption/corruption-checks.ts";

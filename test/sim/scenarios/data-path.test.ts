@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { encodeLeaseGrantRequest, encodeLeaseId } from "../../../src/codec/lease.ts";
 import {
   LeaseKeepAliveResponseSchema,
   type RequestOpSchema,
   TxnRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { encodeLeaseGrantRequest, encodeLeaseId } from "../../../src/codec/lease.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { healthyNetwork } from "../world/network.ts";

@@ -1,7 +1,7 @@
 /** Read errors that pass, and corruption on several members at once. Neither may cost the quorum. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CorruptionError, GrpcCode } from "../../../src/errors/etcd-error.ts";
+import { CorruptionError, GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
 import { bytesOf } from "../clients/workload.ts";
 import type { DurableStore } from "../world/durable-store.ts";
 import { SimCluster } from "../world/sim-cluster.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { finish } from "../../../src/lib/steps.ts";
-import type { Wal } from "../../../src/wal/wal.ts";
+import type { Wal } from "../../../src/storage/wal/wal.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { behindName, withOneBehind } from "./one-behind.ts";
 

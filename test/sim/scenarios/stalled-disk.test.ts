@@ -1,7 +1,7 @@
 /** A member whose disk stalls: every write takes 30 seconds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../../src/errors/table.ts";
+import { errors } from "../../../src/codec/errors/table.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";

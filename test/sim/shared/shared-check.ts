@@ -7,7 +7,7 @@ import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import type { LogNode } from "../../../src/replication/shared/log-node.ts";
 import { decodeRecord } from "../../../src/replication/shared/record.ts";
-import { epochMs, type Tables } from "../../support/memory-log-store.ts";
+import { epochMs, type Tables } from "../../framework/memory-log-store.ts";
 import { MembersCheck } from "../check/members-check.ts";
 import { jumpRevisions, Truth } from "../check/truth.ts";
 import { Violation } from "../check/violation.ts";

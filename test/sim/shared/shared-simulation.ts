@@ -6,7 +6,7 @@
  */
 import { EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { History } from "../../support/linearizability/history.ts";
+import { History } from "../../framework/linearizability/history.ts";
 import { checkHistories } from "../check/history-check.ts";
 import { LeaseCheck } from "../check/lease-check.ts";
 import { ResponseCheck } from "../check/response-check.ts";

@@ -9,7 +9,7 @@ import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
 import { settleMove } from "../../../src/replication/shared/restore.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
-import { epochMs } from "../../support/memory-log-store.ts";
+import { epochMs } from "../../framework/memory-log-store.ts";
 import { Violation } from "../check/violation.ts";
 import { Runner } from "../runner.ts";
 import { SimCluster } from "../world/sim-cluster.ts";

@@ -12,7 +12,7 @@ import {
   type StoreRule,
   type Tables,
   transient,
-} from "../../support/memory-log-store.ts";
+} from "../../framework/memory-log-store.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";
 

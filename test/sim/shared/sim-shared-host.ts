@@ -1,6 +1,5 @@
 /** The steps of embed/shared-host.ts, on a simulated data directory. */
-import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
-import type { TemporaryDatabase } from "../../../src/bbolt/receive-database.ts";
+
 import { createSharedServer, type SharedServer } from "../../../src/embed/shared-server.ts";
 import type { ClusterId, MemberId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
@@ -12,6 +11,8 @@ import {
   type RestartError,
 } from "../../../src/replication/shared/restart-error.ts";
 import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
+import { DatabaseFile } from "../../../src/storage/bbolt/database-file.ts";
+import type { TemporaryDatabase } from "../../../src/storage/bbolt/receive-database.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { SimDatabase } from "./sim-database.ts";
 

@@ -5,7 +5,7 @@ import {
   PutRequestSchema,
   WatchRequestSchema,
   WatchResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { ClusterClient } from "../scenarios/cluster-client.ts";
 import type { SimMember } from "../world/sim-member.ts";

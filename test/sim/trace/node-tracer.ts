@@ -1,6 +1,6 @@
 /**
  * Traces one process of a member for etcd's TLA+ specification, by observing the Raft core's inputs, outputs
- * and internal calls. Product code is not instrumented. test/robustness/specification/DESIGN.md lists the
+ * and internal calls. Product code is not instrumented. test/robustness/tla/DESIGN.md lists the
  * differences from the specification.
  */
 

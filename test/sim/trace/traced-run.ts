@@ -11,7 +11,7 @@ import {
   MemberPromoteRequestSchema,
   MemberRemoveRequestSchema,
   PutRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
 import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";

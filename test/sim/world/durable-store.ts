@@ -3,6 +3,8 @@
  * plus any prefix of the later writes.
  */
 
+import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
+import type { Prng } from "../../../src/lib/prng.ts";
 import type {
   Backend,
   BackendPosition,
@@ -20,12 +22,10 @@ import type {
   SealedMemtable,
   Version,
   VersionSize,
-} from "../../../src/backend/backend.ts";
-import { sizeOfVersion } from "../../../src/backend/backend.ts";
-import { BackendCorruptError } from "../../../src/backend/errors.ts";
-import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
-import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+} from "../../../src/storage/backend/backend.ts";
+import { sizeOfVersion } from "../../../src/storage/backend/backend.ts";
+import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
+import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
 
 type Written = { readonly memtable: SealedMemtable } | { readonly compact: Revision };
 

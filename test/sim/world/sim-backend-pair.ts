@@ -1,7 +1,8 @@
-/** An in-memory equivalent of `datadir/file-backend-pair.ts` for a simulated member's stores. */
-import type { Backend } from "../../../src/backend/backend.ts";
+/** An in-memory equivalent of `server/datadir/file-backend-pair.ts` for a simulated member's stores. */
+
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { BackendPair } from "../../../src/state/snapshot/backend-pair.ts";
+import type { Backend } from "../../../src/storage/backend/backend.ts";
 import {
   type Delay,
   type DurableStore,

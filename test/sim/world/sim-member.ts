@@ -3,7 +3,8 @@
  * the real WAL on a simulated disk.
  */
 
-import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
+import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
+import { createRoutes } from "../../../src/api/grpc/services.ts";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
 import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
@@ -12,18 +13,17 @@ import type { Logger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { type DiskFault, FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
-import { createServerMetrics } from "../../../src/metrics/server-metrics.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";
 import type { RaftStart } from "../../../src/raft/log/start.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";
 import type { BootstrapStatus } from "../../../src/replication/raft/auto/protocol.ts";
-import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
-import { createRoutes } from "../../../src/rpc/services.ts";
 import type { RaftServer, RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
+import { createServerMetrics } from "../../../src/state/metrics/server-metrics.ts";
+import { DatabaseFile } from "../../../src/storage/bbolt/database-file.ts";
+import { openWal, walExists } from "../../../src/storage/wal/open.ts";
+import type { Wal } from "../../../src/storage/wal/wal.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
-import { openWal, walExists } from "../../../src/wal/open.ts";
-import type { Wal } from "../../../src/wal/wal.ts";
 import type { DurableStore } from "./durable-store.ts";
 import type { Events } from "./events.ts";
 import { MemberClock } from "./member-clock.ts";

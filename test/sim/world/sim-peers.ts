@@ -1,15 +1,15 @@
 /** The simulated implementation of `Peers`. */
 
+import { errors } from "../../../src/codec/errors/table.ts";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
-import { errors } from "../../../src/errors/table.ts";
 import type { LeaseId, MemberId } from "../../../src/lib/ids.ts";
 import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
-import type { Member } from "../../../src/membership/member.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/replication/raft/auto/protocol.ts";
 import type { OutgoingSnapshot } from "../../../src/replication/raft/options.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
 import type { LeaseTimes, PeerHash, Peers } from "../../../src/server/peers.ts";
+import type { Member } from "../../../src/state/membership/member.ts";
 import type { Network } from "./network.ts";
 import type { SimMember } from "./sim-member.ts";
 

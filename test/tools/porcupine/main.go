@@ -1,5 +1,5 @@
 // Command porcupine reads single-key histories from standard input, each a JSON list of calls in the format of
-// test/support/linearizability/history.ts. It prints porcupine's verdict on each: Ok, Illegal or Unknown.
+// test/framework/linearizability/history.ts. It prints porcupine's verdict on each: Ok, Illegal or Unknown.
 package main
 
 import (

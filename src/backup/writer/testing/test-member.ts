@@ -3,7 +3,7 @@
  * a position.
  */
 
-import { BackedUpLog } from "../../../../test/support/backed-up-log.ts";
+import { BackedUpLog } from "../../../../test/framework/backed-up-log.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";

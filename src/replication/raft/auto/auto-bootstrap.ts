@@ -1,5 +1,5 @@
 /** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
-import { isCorruption } from "../../../errors/etcd-error.ts";
+import { isCorruption } from "../../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Identity } from "../identity.ts";

@@ -1,7 +1,7 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
 
 import { type Disk, replaceFile } from "../../../lib/disk.ts";
-import { confirmRead } from "../../../runtime/confirm-read.ts";
+import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 
 export interface BootstrapRecord {

@@ -3,14 +3,14 @@
  * keeps its own entry up to date. All of them are written to the audit log.
  */
 
-import { EtcdError, GrpcCode, hasReason } from "../../../errors/etcd-error.ts";
-import { errors } from "../../../errors/table.ts";
+import { EtcdError, GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
+import { errors } from "../../../codec/errors/table.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { noMember } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import type { Cluster } from "../../../membership/cluster.ts";
-import { formatId, type Member } from "../../../membership/member.ts";
-import type { RequestOrigin } from "../../../requests/request-kind.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../../state/membership/member.ts";
+import type { RequestOrigin } from "../../../state/requests/request-kind.ts";
 import type { LeaderCalls } from "../../leader-calls.ts";
 import { electionTimeoutMs, linearize, type ReplicatedLog, type Timing } from "../../log.ts";
 import type { MemberChanges } from "../member-changes.ts";

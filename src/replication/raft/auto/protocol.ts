@@ -1,12 +1,12 @@
 /** The messages that members with `--initial-cluster-state auto` exchange, and how they poll each other. See proto/etclitepb/join.proto. */
 
 import { createHash } from "node:crypto";
-import type { EtcdError } from "../../../errors/etcd-error.ts";
+import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
-import { computeClusterId, type Member } from "../../../membership/member.ts";
-import type { RequestOrigin } from "../../../requests/request-kind.ts";
+import { computeClusterId, type Member } from "../../../state/membership/member.ts";
+import type { RequestOrigin } from "../../../state/requests/request-kind.ts";
 import { initialMembers, sha1 } from "../../initial-members.ts";
 
 /** `--initial-cluster`: peer URLs by member name. */

@@ -2,7 +2,7 @@
 import type { Clock } from "../../../lib/clock.ts";
 import { noMember } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
-import { computeMemberId, formatId } from "../../../membership/member.ts";
+import { computeMemberId, formatId } from "../../../state/membership/member.ts";
 import { sha1 } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
 import type { BootstrapRecord, RecordStore } from "./bootstrap-record.ts";

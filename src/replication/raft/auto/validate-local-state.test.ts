@@ -4,7 +4,7 @@ import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } fr
 import { silentLogger } from "../../../lib/logger.ts";
 import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
-import type { Member } from "../../../membership/member.ts";
+import type { Member } from "../../../state/membership/member.ts";
 import { memoryRecord } from "./bootstrap-record.ts";
 import {
   type AutoFlags,

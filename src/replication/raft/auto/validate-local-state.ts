@@ -4,17 +4,17 @@
  */
 
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
-import { CorruptionError } from "../../../errors/etcd-error.ts";
+import { CorruptionError } from "../../../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../../../lib/assert.ts";
 import { BootstrapError } from "../../../lib/bootstrap-error.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { LostDataError } from "../../../lib/lost-data-error.ts";
-import { type Cluster, ConfChangeType } from "../../../membership/cluster.ts";
-import { formatId, type Member } from "../../../membership/member.ts";
-import type { WalContents } from "../../../wal/wal.ts";
-import { WalCorruptError } from "../../../wal/wal.ts";
+import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../../state/membership/member.ts";
+import type { WalContents } from "../../../storage/wal/wal.ts";
+import { WalCorruptError } from "../../../storage/wal/wal.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
 import {
   type AutoClient,

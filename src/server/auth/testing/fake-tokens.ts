@@ -1,7 +1,7 @@
 /** Fast, insecure tokens and password hashes for tests. */
 
-import type { TokenGrant, TokenIdentity } from "../../../auth/caller.ts";
-import { errors } from "../../../errors/table.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { TokenGrant, TokenIdentity } from "../../../state/auth/caller.ts";
 import type { AuthenticationOptions } from "../authentication.ts";
 import type { TokenProvider } from "../token-provider.ts";
 

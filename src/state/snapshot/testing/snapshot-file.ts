@@ -1,9 +1,10 @@
 /** Test helpers for in-memory snapshot files. */
-import { DatabaseFile } from "../../../bbolt/database-file.ts";
-import { planDatabase } from "../../../bbolt/plan-database.ts";
-import { writeDatabase } from "../../../bbolt/write-database.ts";
+
 import { finish, isPause, type Pause } from "../../../lib/steps.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
+import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+import { planDatabase } from "../../../storage/bbolt/plan-database.ts";
+import { writeDatabase } from "../../../storage/bbolt/write-database.ts";
 import type { DatabaseSnapshot } from "../database-snapshot.ts";
 import type { LeaseTimesOption } from "../lease-times.ts";
 import { bucketsAt, copyPlainBuckets, type SnapshotBackend } from "../store-buckets.ts";

@@ -1,7 +1,7 @@
 /** etcdctl put, get and del. */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
-import { RangeResponseSchema } from "../../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { RangeResponseSchema } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { base64, type CtlContext, type JsonHeader, type JsonKv, text } from "./ctl.ts";
 
 export async function kvChecks(context: CtlContext): Promise<void> {

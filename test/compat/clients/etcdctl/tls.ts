@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestCa } from "../../../../src/transport/testing/test-ca.ts";
-import { exec } from "../../../support/exec.ts";
-import type { Report } from "../../../support/report.ts";
-import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
-import { tool } from "../../../support/tools.ts";
+import { exec } from "../../../framework/exec.ts";
+import type { Report } from "../../../framework/report.ts";
+import { cleanEnvironment, type ServerProcess } from "../../../framework/server-process.ts";
+import { tool } from "../../../framework/tools.ts";
 
 export interface Tls {
   /** Additional server flags. */

@@ -1,10 +1,10 @@
 /** What the checks observe of a member, in addition to the calls of its `client`. */
-import type { WatchResponse } from "../../../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { ClusterMember } from "../../../support/cluster/member.ts";
-import { GrpcError } from "../../../support/grpc-client.ts";
-import { httpGet } from "../../../support/http.ts";
-import { eventually, withTimeout } from "../../../support/report.ts";
-import { eventOf } from "../../../support/test-client.ts";
+import type { WatchResponse } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { GrpcError } from "../../../framework/grpc-client.ts";
+import { httpGet } from "../../../framework/http.ts";
+import { eventually, withTimeout } from "../../../framework/report.ts";
+import { eventOf } from "../../../framework/test-client.ts";
 
 export async function isHealthy({ clientPort }: ClusterMember): Promise<boolean> {
   return (await httpGet(clientPort, "/health")).status === 200;

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { createEtcdDir } from "../../../../src/datadir/testing/etcd-dir.ts";
-import type { ClusterMember, Settings } from "../../../support/cluster/member.ts";
-import { GrpcError } from "../../../support/grpc-client.ts";
-import { freePort } from "../../../support/ports.ts";
-import { owner, postgresUrl } from "../../../support/postgres.ts";
-import { withTimeout } from "../../../support/report.ts";
+import { createEtcdDir } from "../../../../src/server/datadir/testing/etcd-dir.ts";
+import type { ClusterMember, Settings } from "../../../framework/cluster/member.ts";
+import { GrpcError } from "../../../framework/grpc-client.ts";
+import { freePort } from "../../../framework/ports.ts";
+import { owner, postgresUrl } from "../../../framework/postgres.ts";
+import { withTimeout } from "../../../framework/report.ts";
 import { isHealthy, outcomeOf } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterMember } from "../../../support/cluster/member.ts";
-import { eventually } from "../../../support/report.ts";
+import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { eventually } from "../../../framework/report.ts";
 import { retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { ClusterMember } from "../../../support/cluster/member.ts";
-import { mustExec } from "../../../support/exec.ts";
-import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../support/postgres.ts";
-import { eventually } from "../../../support/report.ts";
-import { runRestoreStep } from "../../../support/restore-procedure.ts";
+import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { mustExec } from "../../../framework/exec.ts";
+import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
+import { eventually } from "../../../framework/report.ts";
+import { runRestoreStep } from "../../../framework/restore-procedure.ts";
 import { outcomeOf, retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
 

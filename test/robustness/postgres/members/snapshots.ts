@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
-import type { ClusterMember } from "../../../support/cluster/member.ts";
-import { postgresUrl } from "../../../support/postgres.ts";
-import { PostgresLink } from "../../../support/postgres-link.ts";
-import { eventually } from "../../../support/report.ts";
+import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { postgresUrl } from "../../../framework/postgres.ts";
+import { PostgresLink } from "../../../framework/postgres-link.ts";
+import { eventually } from "../../../framework/report.ts";
 import { openStore } from "../stores.ts";
 import { retried } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";

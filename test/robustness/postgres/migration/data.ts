@@ -1,6 +1,6 @@
 /** Writes data of every kind to a server, and reads back all that a client can observe of it. etcd and etclite are treated alike. */
-import { postJson } from "../../../support/http.ts";
-import type { ServerProcess } from "../../../support/server-process.ts";
+import { postJson } from "../../../framework/http.ts";
+import type { ServerProcess } from "../../../framework/server-process.ts";
 
 interface Response {
   readonly header: { readonly revision: string; readonly raft_term: string; readonly member_id: string };

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster, flagsOf } from "../../../support/cluster/cluster.ts";
-import { type ExecResult, exec, mustExec } from "../../../support/exec.ts";
-import { PostgresServer } from "../../../support/postgres.ts";
-import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
+import { Cluster, flagsOf } from "../../../framework/cluster/cluster.ts";
+import { type ExecResult, exec, mustExec } from "../../../framework/exec.ts";
+import { PostgresServer } from "../../../framework/postgres.ts";
+import { cleanEnvironment, type ServerProcess } from "../../../framework/server-process.ts";
 import type { PartContext } from "../part.ts";
 import { newSchema } from "../stores.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../../../support/exec.ts";
-import { etcdDir } from "../../../support/tools.ts";
+import { mustExec } from "../../../framework/exec.ts";
+import { etcdDir } from "../../../framework/tools.ts";
 import type { PartContext } from "../part.ts";
 import { asRoot, fill, memberNames, stateOf, withoutHistory, write } from "./data.ts";
 import { type Log, runChecks, type Site } from "./site.ts";

@@ -1,6 +1,6 @@
 /** Members catch up although a snapshot or a record in the store is corrupt. */
 import assert from "node:assert/strict";
-import type { Tables } from "../../../support/memory-log-store.ts";
+import type { Tables } from "../../../framework/memory-log-store.ts";
 import type { SimMember } from "../../world/sim-member.ts";
 import { type Scenario, type Stage, smallLog } from "../stage.ts";
 

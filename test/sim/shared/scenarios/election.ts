@@ -1,6 +1,6 @@
 /** Failures of members and of the links between them. */
 import assert from "node:assert/strict";
-import { errors } from "../../../../src/errors/table.ts";
+import { errors } from "../../../../src/codec/errors/table.ts";
 import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
 import { healthyNetwork } from "../../world/network.ts";

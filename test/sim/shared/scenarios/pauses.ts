@@ -1,6 +1,6 @@
 /** What clients observe while the store is away, for all members or for one. */
 import assert from "node:assert/strict";
-import { errors } from "../../../../src/errors/table.ts";
+import { errors } from "../../../../src/codec/errors/table.ts";
 import { bytesOf } from "../../clients/workload.ts";
 import type { SimMember } from "../../world/sim-member.ts";
 import type { Scenario, Stage } from "../stage.ts";

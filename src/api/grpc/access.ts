@@ -1,0 +1,61 @@
+/**
+ * Access levels of methods, and the guard that enforces them for handlers that do not check the caller
+ * themselves.
+ */
+import { checkAdmin, checkUser } from "../../state/auth/permission.ts";
+import type { SingleRequestHandler } from "../../transport/grpc.ts";
+import { type AuthSource, withCaller } from "./caller.ts";
+
+/**
+ * Access levels that the guard checks before the handler runs: any authenticated user, or a user with the
+ * root role.
+ */
+export type GuardedAccess = "user" | "root";
+
+/**
+ * Where a call is authorized when authentication is enabled:
+ * - "anyone": nowhere. Anonymous callers are allowed.
+ * - "user", "root": in the guard. A function chooses between the two for each request.
+ * - "at apply": when the entry that the handler proposes for the caller is applied.
+ * - "in the handler": in the handler, once it knows which keys or leases the request accesses.
+ * - "in its own calls": in the methods that the handler calls on the caller's behalf.
+ */
+export type Access =
+  | "anyone"
+  | GuardedAccess
+  | ((message: Uint8Array) => GuardedAccess)
+  | "at apply"
+  | "in the handler"
+  | "in its own calls";
+
+/** Wraps `handler` with the access check. Returns it unchanged if the guard has nothing to check. */
+export function guardAccess(
+  server: AuthSource,
+  access: Access,
+  handler: SingleRequestHandler,
+): SingleRequestHandler {
+  if (typeof access === "function") return guarded(server, access, handler);
+  return access === "user" || access === "root" ? guarded(server, () => access, handler) : handler;
+}
+
+function guarded(
+  server: AuthSource,
+  requiredAccess: (message: Uint8Array) => GuardedAccess,
+  handler: SingleRequestHandler,
+): SingleRequestHandler {
+  return {
+    kind: "single",
+    onRequest(call, message) {
+      if (!server.auth.enabled) {
+        handler.onRequest(call, message);
+        return;
+      }
+      withCaller(server, call, (caller) => {
+        if (requiredAccess(message) === "root") checkAdmin(server.auth.state, caller);
+        else checkUser(server.auth.state, caller);
+        server.audit?.setCaller(call, caller?.username);
+        handler.onRequest(call, message);
+      });
+    },
+  };
+}

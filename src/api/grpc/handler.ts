@@ -1,0 +1,141 @@
+/** Adapters from method implementations to transport handlers. */
+
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import type { MessageInit, MessageName, MessageOf } from "../../codec/messages.ts";
+import { fromBinary, toBinary, toBinaryChunks } from "../../codec/messages.ts";
+import type { DiskSteps, Steps } from "../../lib/steps.ts";
+import type { ProposedRequest } from "../../state/requests/request-kind.ts";
+import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
+import type { ClusterSource, RpcServer } from "./rpc-server.ts";
+import { statusOf, statusOfStream } from "./status-of.ts";
+
+export { statusOf, statusOfStream } from "./status-of.ts";
+
+/** Creates a unary handler that decodes the request itself. A thrown error becomes the call's status. */
+export function unary(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
+  return singleRequest(handle, statusOf);
+}
+
+/**
+ * Like `unary`, for server-streaming methods. As in grpc-go, a malformed request gets the error text used for
+ * streams.
+ */
+export function serverStreaming(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
+  return singleRequest(handle, statusOfStream);
+}
+
+function singleRequest(
+  handle: (call: GrpcCall, message: Uint8Array) => void,
+  status: (error: unknown) => EtcdError,
+): SingleRequestHandler {
+  return {
+    kind: "single",
+    onRequest(call, message) {
+      try {
+        handle(call, message);
+      } catch (error) {
+        call.fail(status(error));
+      }
+    },
+  };
+}
+
+type Handle<Input extends MessageName, Output extends MessageName> = (
+  request: MessageOf<Input>,
+  call: GrpcCall,
+  bytes: Uint8Array,
+) => Promise<MessageInit<Output>>;
+
+/** Creates a unary handler that decodes and encodes its messages, for methods off the hot path. */
+export function unaryMessages<Input extends MessageName, Output extends MessageName>(
+  input: Input,
+  output: Output,
+  handle: Handle<Input, Output>,
+): SingleRequestHandler {
+  return unary((call, bytes) => {
+    handle(parse(input, bytes), call, bytes)
+      .then((response) => call.respond(toBinary(output, response)))
+      .catch((error: unknown) => call.fail(statusOf(error)));
+  });
+}
+
+/** Like `unaryMessages`, for a response with a list that grows with the data: it is encoded in steps. */
+export function unaryList<Input extends MessageName, Output extends MessageName>(
+  server: RpcServer,
+  input: Input,
+  output: Output,
+  handle: Handle<Input, Output>,
+): SingleRequestHandler {
+  return unary((call, bytes) => {
+    handle(parse(input, bytes), call, bytes)
+      .then((response) => respondInSteps(server, call, toBinaryChunks(output, response)))
+      .catch((error: unknown) => call.fail(statusOf(error)));
+  });
+}
+
+/** Bounds the time to decode a request. The longest useful list is TimesOf's, with 1,000 revisions. */
+const requestElementsMax = 2048;
+
+/**
+ * Decodes a request.
+ * @throws DecodeError if it is malformed or has too many elements.
+ */
+export function parse<Input extends MessageName>(input: Input, bytes: Uint8Array): MessageOf<Input> {
+  return fromBinary(input, bytes, requestElementsMax);
+}
+
+/**
+ * Sends a response that is encoded in steps. Most finish in the first step and so do not queue behind long
+ * reads.
+ */
+export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<Uint8Array[]>): void {
+  const first = parts.next();
+  if (first.done) {
+    call.respondParts(first.value);
+    return;
+  }
+  server.runSteps(
+    parts,
+    (encoded) => call.respondParts(encoded),
+    (error) => call.fail(error),
+    () => call.cancelled,
+  );
+}
+
+/** Promise version of `server.propose`. */
+export function proposed<Request, Result>(
+  server: RpcServer,
+  request: ProposedRequest<Request, Result>,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    server.propose(request, (error, result) => (error ? reject(error) : resolve(result as Result)));
+  });
+}
+
+/** Resolves once this member has applied every entry that was committed at the time of the call. */
+export function linearized(server: RpcServer): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.linearizable(resolve, reject);
+  });
+}
+
+/** Promise version of `server.runSteps`. The promise stays pending if the call is cancelled. */
+export function stepped<T>(
+  server: RpcServer,
+  call: Pick<GrpcCall, "cancelled">,
+  steps: DiskSteps<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    server.runSteps(steps, resolve, reject, () => call.cancelled);
+  });
+}
+
+/** Builds the response header for `unaryMessages` and `unaryList`. */
+export function responseHeader(server: ClusterSource, revision?: number): MessageInit<"ResponseHeader"> {
+  return {
+    clusterId: server.cluster.id,
+    memberId: server.cluster.localId,
+    revision: BigInt(revision ?? server.store.revision),
+    raftTerm: BigInt(server.log.term),
+  };
+}

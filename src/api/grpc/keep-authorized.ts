@@ -1,0 +1,67 @@
+/** Ends a long-running call when its user is deleted or loses the permission. etcd checks only when a stream starts. */
+
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
+import type { Caller } from "../../state/auth/caller.ts";
+import type { GrpcCall } from "../../transport/grpc.ts";
+import { type AuthSource, auditDenial, callerOf } from "./caller.ts";
+import { statusOf } from "./status-of.ts";
+
+/** Throws or rejects with etcd's error if `caller` may no longer continue the call. */
+export type StreamCheck = (caller: Caller) => void | Promise<void>;
+
+/**
+ * Runs `check` after every change of the user's roles or permissions, and fails `call` if it does not pass or the user has
+ * been deleted. The token is not examined again: expiry and password changes leave the call running, as in etcd.
+ *
+ * @param caller The authorized caller; undefined while authentication is disabled.
+ * @returns A function to call when the call completes. Cancellation and failure release it automatically.
+ */
+export function keepAuthorized(
+  server: AuthSource,
+  call: GrpcCall,
+  caller: Caller | undefined,
+  check: StreamCheck,
+): () => void {
+  const { state, streams } = server.auth;
+  let username = caller?.username;
+  const deny = (cause: unknown) => {
+    const error = statusOf(cause);
+    auditDenial(server, call, username, error);
+    call.fail(error);
+  };
+  const recheck = () => {
+    try {
+      if (username === undefined) {
+        username = identifyAfterEnable(server, call);
+        release();
+        release = streams.add(username, recheck);
+      }
+      if (!state.user(username)) throw errors.permissionDenied();
+      check({ username, authRevision: state.revision })?.catch(deny);
+    } catch (error) {
+      deny(error);
+    }
+  };
+  let release = streams.add(username, recheck);
+  call.onCancel(() => release());
+  return () => release();
+}
+
+/**
+ * Returns the user of a call that started before authentication was enabled, normally from its client
+ * certificate.
+ * @throws EtcdError with code Unavailable if the user cannot be identified synchronously. etcd's clients then
+ *   authenticate, reconnect and resume their watches.
+ */
+function identifyAfterEnable(server: AuthSource, call: GrpcCall): string {
+  try {
+    const caller = callerOf(server, call);
+    // Do not wait for token verification: the stream must not deliver anything in the meantime.
+    if (caller instanceof Promise) caller.catch(() => {});
+    else if (caller?.authRevision === server.auth.state.revision) return caller.username;
+  } catch {
+    // An invalid token is treated as no token.
+  }
+  throw new EtcdError(GrpcCode.unavailable, "etclite: authentication was enabled; retry with credentials");
+}

@@ -1,0 +1,28 @@
+/** KV.DeleteRange. */
+
+import { decodeDeleteRangeRequest, encodeDeleteRangeResponseChunks } from "../../../codec/delete-range.ts";
+import { checkDeleteRange } from "../../../state/mvcc/check/check-request.ts";
+import { deleteRange } from "../../../state/requests/kv/delete-range.ts";
+import type { SingleRequestHandler } from "../../../transport/grpc.ts";
+import { proposeFor } from "../caller.ts";
+import { respondInSteps, unary } from "../handler.ts";
+import type { RpcMethod } from "../method.ts";
+import type { RpcServer } from "../rpc-server.ts";
+
+export const deleteRangeMethod: RpcMethod = {
+  path: "/etcdserverpb.KV/DeleteRange",
+  access: "at apply",
+  learnerServes: "none",
+  handler: deleteRangeHandler,
+};
+
+function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
+  return unary((call, message) => {
+    const request = decodeDeleteRangeRequest(message);
+    checkDeleteRange(request);
+    proposeFor(server, call, { kind: deleteRange, request, bytes: message }, (error, response) => {
+      if (error) call.fail(error);
+      else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));
+    });
+  });
+}

@@ -1,0 +1,182 @@
+/** KV.Txn. A read-only transaction is served like a Range; all others are proposed to Raft. */
+
+import { type EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import type { RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
+import { decodeTxnRequest } from "../../../codec/txn-request.ts";
+import {
+  encodeTxnResponse,
+  encodeTxnResponseChunks,
+  isSmallTxnResponse,
+} from "../../../codec/txn-response.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import type { Caller } from "../../../state/auth/caller.ts";
+import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
+import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
+import { mayExceedResponseLimit } from "../../../state/mvcc/read/txn-reads.ts";
+import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
+import { runRead, runUnaryRead } from "../../../transport/admission/backpressure.ts";
+import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
+import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
+import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
+import { respondInSteps, unary } from "../handler.ts";
+import type { RpcMethod } from "../method.ts";
+import type { RpcServer } from "../rpc-server.ts";
+
+export const txnMethod: RpcMethod = {
+  path: "/etcdserverpb.KV/Txn",
+  // Transactions that write are authorized at apply time.
+  access: "in the handler",
+  learnerServes: "none",
+  handler: txnHandler,
+};
+
+function txnHandler(server: RpcServer): SingleRequestHandler {
+  return unary((call, message) => {
+    const request = decodeTxnRequest(message, server.settings.maxTxnOps);
+    const check = checkTxnInSteps(request, server.settings.maxTxnOps);
+    const execute = () => executeTxn(server, call, request, message);
+    if (check.next().done) execute();
+    else
+      server.runSteps(
+        check,
+        execute,
+        (error) => call.fail(error),
+        () => call.cancelled,
+      );
+  });
+}
+
+function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, message: Uint8Array): void {
+  if (everyOp(request, isRead)) {
+    const startMs = server.readTimes.now();
+    const failed = (error: EtcdError) => {
+      server.readTimes.txn(request, startMs, error);
+      call.fail(error);
+    };
+    const readFor = (caller: Caller | undefined, onDenied: typeof failed) =>
+      readTxn(server, call, {
+        request,
+        requestBytes: message.length,
+        caller,
+        startMs,
+        failed: onDenied,
+      });
+    const read = () => withCaller(server, call, readFor, failed);
+    if (isSerializable(request)) read();
+    else server.linearizable(read, failed);
+    return;
+  }
+  const propose = (reservation?: ReadReservation) =>
+    proposeTxn(server, call, { request, bytes: message, reservation });
+  if (mayExceedResponseLimit(request, server.settings.maxRequestBytes)) {
+    checkResponseSize(server, call, { request, bytes: message }, propose);
+  } else propose();
+}
+
+interface TxnWrite {
+  readonly request: TxnRequest;
+  readonly bytes: Uint8Array;
+  /** Holds the send budget that the size check reserved, until the response is queued. */
+  readonly reservation?: ReadReservation | undefined;
+}
+
+function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
+  proposeFor(server, call, { kind: txn, request, bytes, waiter: call }, (error, response) => {
+    if (error || isSmallTxnResponse(response!)) {
+      reservation?.end();
+      if (error) call.fail(error);
+      else call.respond(encodeTxnResponse(server.header(), response!));
+      return;
+    }
+    const steps = encodeTxnResponseChunks(server.header(), response!);
+    const done = (parts: Uint8Array[]) => call.respondParts(parts);
+    if (reservation === undefined) respondInSteps(server, call, steps);
+    else runRead(server, { call, reservation, steps, done, failed: (failure) => call.fail(failure) });
+  });
+}
+
+/**
+ * Rejects a transaction with an oversized response before it is proposed, so that the rejection has no effect and apply stays
+ * the same as in etcd. Every other error is left to apply, which reports them in etcd's order.
+ */
+function checkResponseSize(
+  server: RpcServer,
+  call: GrpcCall,
+  { request, bytes }: TxnWrite,
+  propose: (reservation?: ReadReservation) => void,
+): void {
+  const check = (caller: Caller | undefined) => {
+    try {
+      checkTxnPermission(server.auth.state, caller, request);
+    } catch {
+      propose();
+      return;
+    }
+    runUnaryRead(server, {
+      call,
+      requestBytes: bytes.length,
+      steps: (reservation) => server.store.checkTxnResponseSize(request, (size) => reservation.add(size)),
+      done: (_, reservation) => {
+        propose(reservation);
+        return true;
+      },
+      failed: (error) => (error.code === GrpcCode.resourceExhausted ? call.fail(error) : propose()),
+    });
+  };
+  server.linearizable(
+    () => withCaller(server, call, check),
+    (error) => call.fail(error),
+  );
+}
+
+/** A read-only transaction. */
+interface TxnRead {
+  readonly request: TxnRequest;
+  readonly requestBytes: number;
+  readonly caller: Caller | undefined;
+  readonly startMs: number;
+  readonly failed: (error: EtcdError) => void;
+}
+
+function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
+  const { request, caller, startMs, failed } = read;
+  checkTxnPermission(server.auth.state, caller, request);
+  runUnaryRead(server, {
+    call,
+    requestBytes: read.requestBytes,
+    steps: (reservation) => readAllowed(server, request, caller, reservation),
+    done: (response, reservation) => {
+      server.readTimes.txn(request, startMs, response);
+      // The rows and their encoding briefly coexist in memory; only the rows count against the send budget.
+      const steps = encodeTxnResponseChunks(server.headerAt(response.revision), response);
+      const done = (parts: Uint8Array[]) => call.respondParts(parts);
+      runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
+      return true;
+    },
+    failed,
+  });
+}
+
+function* readAllowed(
+  server: RpcServer,
+  request: TxnRequest,
+  caller: Caller | undefined,
+  reservation: ReadReservation,
+): Steps<TxnResponse> {
+  const response = yield* server.store.readTxn(request, (bytes) => reservation.add(bytes));
+  checkNotStale(server, caller);
+  return response;
+}
+
+const isRead = (op: RequestOp) => op.kind === "range";
+
+/**
+ * Whether a read-only transaction may be served from local data: it has reads, and all of them are serializable. A compare has no
+ * such flag, so a transaction without reads, nested or not, is linearizable. etcd's `IsTxnSerializable` is true for a top-level
+ * transaction with only compares.
+ */
+function isSerializable({ success, failure }: TxnRequest): boolean {
+  const allows = (op: RequestOp) =>
+    op.kind === "txn" ? isSerializable(op.txn) : op.kind === "range" && op.range.serializable;
+  return success.length + failure.length > 0 && success.every(allows) && failure.every(allows);
+}

@@ -1,0 +1,38 @@
+/** Lease.LeaseGrant. */
+
+import {
+  decodeLeaseGrantRequest,
+  encodeLeaseGrantRequest,
+  encodeLeaseGrantResponse,
+} from "../../../codec/lease.ts";
+import { noLease } from "../../../lib/ids.ts";
+import { checkUser } from "../../../state/auth/permission.ts";
+import { leaseGrant } from "../../../state/requests/lease/lease-grant.ts";
+import type { SingleRequestHandler } from "../../../transport/grpc.ts";
+import { withCaller } from "../caller.ts";
+import { unary } from "../handler.ts";
+import type { RpcMethod } from "../method.ts";
+import type { LeaseSource } from "../rpc-server.ts";
+
+export const grantMethod: RpcMethod<LeaseSource> = {
+  path: "/etcdserverpb.Lease/LeaseGrant",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: grantHandler,
+};
+
+function grantHandler(server: LeaseSource): SingleRequestHandler {
+  return unary((call, message) => {
+    const decoded = decodeLeaseGrantRequest(message);
+    // The ID must be in the entry so that every member grants the same lease.
+    const request = decoded.id === noLease ? { ...decoded, id: server.leases.newId() } : decoded;
+    const bytes = request === decoded ? message : encodeLeaseGrantRequest(request);
+    withCaller(server, call, (caller) => {
+      checkUser(server.auth.state, caller);
+      server.propose({ kind: leaseGrant, request, bytes, caller, origin: call }, (error, granted) => {
+        if (error) call.fail(error);
+        else call.respond(encodeLeaseGrantResponse(server.header(), granted!));
+      });
+    });
+  });
+}

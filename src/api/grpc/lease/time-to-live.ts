@@ -1,0 +1,56 @@
+/** The methods that read leases: LeaseTimeToLive and LeaseLeases. */
+
+import { hasReason } from "../../../codec/errors/etcd-error.ts";
+import type { LeaseId } from "../../../lib/ids.ts";
+import { checkUser } from "../../../state/auth/permission.ts";
+import type { SingleRequestHandler } from "../../../transport/grpc.ts";
+import { asCaller } from "../caller.ts";
+import { responseHeader, stepped, unaryList } from "../handler.ts";
+import type { RpcMethod } from "../method.ts";
+import type { LeaseSource } from "../rpc-server.ts";
+import { checkLeases, checkLeasesReadable, checkReadable } from "./check-keys.ts";
+
+/** Lease.LeaseTimeToLive. For an unknown lease it returns a TTL of -1 instead of an error. */
+export const timeToLiveMethod: RpcMethod<LeaseSource> = {
+  path: "/etcdserverpb.Lease/LeaseTimeToLive",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: timeToLiveHandler,
+};
+
+function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
+  return unaryList(server, "LeaseTimeToLiveRequest", "LeaseTimeToLiveResponse", async (request, call) => {
+    const id = request.ID as LeaseId;
+    await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+    try {
+      const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseCalls.times(id, request.keys);
+      if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
+      return {
+        header: responseHeader(server),
+        ID: id,
+        TTL: BigInt(remainingSeconds),
+        grantedTTL: BigInt(grantedTtlSeconds),
+        keys: [...keys],
+      };
+    } catch (error) {
+      if (!hasReason(error, "leaseNotFound")) throw error;
+      return { header: responseHeader(server), ID: id, TTL: -1n };
+    }
+  });
+}
+
+/** Lease.LeaseLeases. */
+export const leasesMethod: RpcMethod<LeaseSource> = {
+  path: "/etcdserverpb.Lease/LeaseLeases",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: leasesHandler,
+};
+
+function leasesHandler(server: LeaseSource): SingleRequestHandler {
+  return unaryList(server, "LeaseLeasesRequest", "LeaseLeasesResponse", async (_request, call) => {
+    const ids = await stepped(server, call, server.lessor.list());
+    await checkLeases(server, call, (caller) => checkLeasesReadable(server, caller, ids));
+    return { header: responseHeader(server), leases: ids.map((ID) => ({ ID })) };
+  });
+}

@@ -1,0 +1,96 @@
+/** The server interfaces that the gRPC services depend on. */
+
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import type { HeaderFields } from "../../codec/header.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
+import type { AuditLog } from "../../server/audit/audit-log.ts";
+import type { Authentication } from "../../server/auth/authentication.ts";
+import type { CorruptionPolicy } from "../../server/corruption/corruption-policy.ts";
+import type { StoreHashes } from "../../server/corruption/store-hashes.ts";
+import type { LeaseCalls } from "../../server/leases/lease-calls.ts";
+import type { LeaseManager } from "../../server/leases/lease-manager.ts";
+import type { Downgrades } from "../../server/members/downgrade.ts";
+import type { MemberMaintenance } from "../../server/members/member-maintenance.ts";
+import type { MemberStates } from "../../server/members/member-states.ts";
+import type { MemberStatus } from "../../server/members/member-status.ts";
+import type { ReadTimes } from "../../server/metrics/read-times.ts";
+import type { SlowTraces } from "../../server/metrics/slow-traces.ts";
+import type { WriteSender } from "../../server/propose/large-writes.ts";
+import type { EtcdServerSettings } from "../../server/server-options.ts";
+import type { Gate } from "../../state/cooperative-scheduler.ts";
+import type { Lessor } from "../../state/lease/lessor.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { KeyValueStore } from "../../state/mvcc/types.ts";
+import type { WatchHub } from "../../state/mvcc/watch/watch-hub.ts";
+import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+
+export interface ClusterSource {
+  readonly store: KeyValueStore;
+  readonly cluster: Cluster;
+  readonly log: Pick<ReplicatedLog, "term" | "leader" | "leaderAgeMs" | "reconfiguration">;
+}
+
+export interface RpcServer extends ClusterSource {
+  readonly settings: EtcdServerSettings;
+  readonly clock: Clock;
+  readonly machine: Pick<StateMachine, "storage" | "defragment">;
+  /** Records the latency of reads that bypass Raft. */
+  readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
+  readonly slowTraces: Pick<SlowTraces, "compaction">;
+  readonly auth: Authentication;
+  /** `--audit-log`. */
+  readonly audit?: AuditLog | undefined;
+  /** Returns a response header with the current revision and term. */
+  header(): HeaderFields;
+  /** Returns a response header for `revision`. */
+  headerAt(revision: number): HeaderFields;
+  /** Proposes a request and calls `done` once it is applied or has failed. */
+  propose<Request, Result>(
+    request: ProposedRequest<Request, Result>,
+    done: ProposalDone<Result>,
+    sender?: WriteSender,
+  ): void;
+  /**
+   * Calls `ready`, often synchronously, once this member has applied every entry that was committed at the
+   * time of the call. `failed` receives etcd's errors (no leader, timeout).
+   */
+  linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
+  /** Runs a long read cooperatively, yielding to the event loop between time slices. */
+  runSteps<T>(
+    steps: DiskSteps<T>,
+    done: (value: T) => void,
+    failed: (error: EtcdError) => void,
+    isCancelled: () => boolean,
+    gate?: Gate,
+  ): void;
+}
+
+/** Additional dependencies of the Maintenance service. */
+export interface MaintenanceSource extends RpcServer {
+  readonly isLeader: boolean;
+  readonly status: MemberStatus;
+  readonly memberStates: MemberStates;
+  readonly maintenance: MemberMaintenance;
+  readonly hashes: StoreHashes;
+  readonly corruption: Pick<CorruptionPolicy, "disarm">;
+  readonly downgrades: Downgrades;
+  readonly logger: Logger;
+}
+
+/** Additional dependencies of the Lease service. */
+export interface LeaseSource extends RpcServer {
+  readonly lessor: Lessor;
+  readonly leases: Pick<LeaseManager, "keepAlive" | "newId">;
+  readonly leaseCalls: Pick<LeaseCalls, "times">;
+}
+
+/** Additional dependencies of the Watch service. */
+export interface WatchService extends RpcServer {
+  readonly watchHub: WatchHub;
+  /** Returns a random number between 0 and 1. */
+  jitter(): number;
+}

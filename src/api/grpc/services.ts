@@ -1,0 +1,170 @@
+/** The registry of served methods. Unknown methods fail with Unimplemented. */
+
+import {
+  Auth,
+  Cluster,
+  Election,
+  Explore,
+  Health,
+  KV,
+  Lease,
+  Lock,
+  Maintenance,
+  Watch,
+} from "../../codec/gen/services.ts";
+import { methodsOf, type Service } from "../../codec/services.ts";
+import { Metrics } from "../../lib/metrics.ts";
+import type { GrpcHandler } from "../../transport/grpc.ts";
+import { guardAccess } from "./access.ts";
+import { roleAddMethod, userAddMethod, userChangePasswordMethod } from "./auth/accounts.ts";
+import { authenticateMethod } from "./auth/authenticate.ts";
+import { proposingMethods } from "./auth/proposing.ts";
+import { ClientRequests } from "./client-requests.ts";
+import {
+  memberAddMethod,
+  memberListMethod,
+  memberPromoteMethod,
+  memberRemoveMethod,
+  memberUpdateMethod,
+} from "./cluster.ts";
+import { campaignMethod, leaderMethod, proclaimMethod, resignMethod } from "./election/election.ts";
+import { observeMethod } from "./election/observe.ts";
+import {
+  auditLinesMethod,
+  backupStateMethod,
+  clusterStateMethod,
+  defragmentMemberMethod,
+  findKeysMethod,
+  listLevelMethod,
+  listRecoveryPointsMethod,
+  revisionAtMethod,
+  timesOfMethod,
+  transferLeadershipMethod,
+} from "./explore.ts";
+import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
+import { healthCheckMethod } from "./health/check.ts";
+import type { HealthStatus } from "./health/health-status.ts";
+import { healthListMethod } from "./health/list.ts";
+import { healthWatchMethod } from "./health/watch.ts";
+import { compactMethod } from "./kv/compact.ts";
+import { deleteRangeMethod } from "./kv/delete-range.ts";
+import { putMethod } from "./kv/put.ts";
+import { rangeMethod } from "./kv/range.ts";
+import { rangeStreamMethod } from "./kv/range-stream.ts";
+import { txnMethod } from "./kv/txn.ts";
+import { grantMethod } from "./lease/grant.ts";
+import { keepAliveMethod } from "./lease/keep-alive.ts";
+import { revokeMethod } from "./lease/revoke.ts";
+import { leasesMethod, timeToLiveMethod } from "./lease/time-to-live.ts";
+import { lockMethod, unlockMethod } from "./lock/lock.ts";
+import { defragmentMethod } from "./maintenance/defragment.ts";
+import { downgradeMethod } from "./maintenance/downgrade.ts";
+import { hashKvMethod, hashMethod } from "./maintenance/hash.ts";
+import { moveLeaderMethod } from "./maintenance/move-leader.ts";
+import { snapshotMethod } from "./maintenance/snapshot.ts";
+import { alarmMethod, statusMethod } from "./maintenance/status.ts";
+import type { BackupSource, RpcMethod, RpcStreamMethod } from "./method.ts";
+import { reflectionMethods, reflectionServices } from "./reflection/reflection.ts";
+import type { LeaseSource, MaintenanceSource, WatchService } from "./rpc-server.ts";
+import { WaiterQueue } from "./waiters/waiter-queue.ts";
+import { watchMethod } from "./watch/watch.ts";
+
+/** Descriptors of all etcd services, whether or not they are served. */
+export const services: readonly Service[] = [
+  KV,
+  Watch,
+  Lease,
+  Cluster,
+  Maintenance,
+  Auth,
+  Lock,
+  Election,
+  Health,
+];
+
+/** etclite's extension services. */
+export const extensionServices: readonly Service[] = [Explore, ...reflectionServices];
+
+type FullServer = MaintenanceSource & LeaseSource & WatchService & GuardedServer;
+
+export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServer>)[] = [
+  rangeMethod,
+  rangeStreamMethod,
+  putMethod,
+  deleteRangeMethod,
+  txnMethod,
+  compactMethod,
+  watchMethod,
+  grantMethod,
+  revokeMethod,
+  keepAliveMethod,
+  timeToLiveMethod,
+  leasesMethod,
+  memberAddMethod,
+  memberRemoveMethod,
+  memberUpdateMethod,
+  memberListMethod,
+  memberPromoteMethod,
+  alarmMethod,
+  statusMethod,
+  defragmentMethod,
+  downgradeMethod,
+  moveLeaderMethod,
+  hashMethod,
+  hashKvMethod,
+  snapshotMethod,
+  lockMethod,
+  unlockMethod,
+  campaignMethod,
+  proclaimMethod,
+  leaderMethod,
+  observeMethod,
+  resignMethod,
+  authenticateMethod,
+  userAddMethod,
+  userChangePasswordMethod,
+  ...proposingMethods,
+  roleAddMethod,
+  listLevelMethod,
+  revisionAtMethod,
+  timesOfMethod,
+  auditLinesMethod,
+  clusterStateMethod,
+  findKeysMethod,
+  backupStateMethod,
+  listRecoveryPointsMethod,
+  defragmentMemberMethod,
+  transferLeadershipMethod,
+  healthCheckMethod,
+  healthListMethod,
+  healthWatchMethod,
+  ...reflectionMethods([...services, ...extensionServices]),
+];
+
+/** The memory of a Lock or Election call, with its internal calls and watchers. */
+const waiterBytes = 6 * 1024;
+
+export function createRoutes(
+  server: FullServer,
+  health: HealthStatus,
+  metrics: Metrics = new Metrics(),
+  backups?: BackupSource,
+): Map<string, GrpcHandler> {
+  const routes = new Map<string, GrpcHandler>();
+  // Internal Lock and Election calls use the same routes, and so the same checks, as external calls.
+  const waiters = new WaiterQueue(server, routes);
+  const guard = new RouteGuard(server, new ClientRequests(metrics));
+  const unaryPaths = new Set(
+    services
+      .flatMap((service) => methodsOf(service))
+      .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
+  );
+  for (const { path, access, learnerServes, isUrgent, handler: handlerFor } of methods) {
+    const handler = handlerFor(server, { waiters, health, backups });
+    const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
+    const kind = unaryPaths.has(path) ? "unary" : "stream";
+    const heldBytes = access === "in its own calls" ? waiterBytes : undefined;
+    routes.set(path, Object.assign(guard.guard(guarded, learnerServes, kind), { isUrgent, heldBytes }));
+  }
+  return routes;
+}

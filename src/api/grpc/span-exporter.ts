@@ -1,0 +1,124 @@
+/**
+ * Exports spans to a collector with the OpenTelemetry SDK (OTLP over gRPC). Loaded only with
+ * `--enable-distributed-tracing`.
+ */
+
+import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
+import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-grpc";
+import { resourceFromAttributes } from "@opentelemetry/resources";
+import {
+  AlwaysOffSampler,
+  BasicTracerProvider,
+  BatchSpanProcessor,
+  ParentBasedSampler,
+  TraceIdRatioBasedSampler,
+} from "@opentelemetry/sdk-trace-base";
+import { GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
+
+export interface SpanExporterOptions {
+  /** `host:port`. */
+  readonly address: string;
+  readonly serviceName: string;
+  /** Omitted from spans if empty. */
+  readonly instanceId: string;
+  /** Applies to calls that carry no trace context. */
+  readonly samplingRatePerMillion: number;
+}
+
+type Attributes = Readonly<Record<string, string | number | boolean>>;
+
+const million = 1_000_000;
+/** Maximum time to flush the remaining spans at shutdown. */
+const shutdownMsMax = 1_000;
+/** Maximum number of queued spans. Further spans are dropped. */
+const waitingSpansMax = 2048;
+
+/** The gRPC codes that OpenTelemetry's semantic conventions treat as errors in a server span. */
+const serverErrorCodes: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
+
+/** Status names as spelled in the semantic conventions: "OUT_OF_RANGE", and "CANCELLED" with two Ls. */
+const statusNames: ReadonlyMap<number, string> = new Map(
+  Object.entries(GrpcCode).map(([name, code]) => [
+    code,
+    name === "canceled" ? "CANCELLED" : name.replace(/[A-Z]/g, "_$&").toUpperCase(),
+  ]),
+);
+
+export class SpanExporter {
+  readonly #provider: BasicTracerProvider;
+  readonly #tracer: Tracer;
+
+  constructor({ address, serviceName, instanceId, samplingRatePerMillion }: SpanExporterOptions) {
+    const instance = instanceId === "" ? {} : { "service.instance.id": instanceId };
+    const root =
+      samplingRatePerMillion > 0
+        ? new TraceIdRatioBasedSampler(samplingRatePerMillion / million)
+        : new AlwaysOffSampler();
+    const exporter = new OTLPTraceExporter({ url: `http://${address}` });
+    this.#provider = new BasicTracerProvider({
+      resource: resourceFromAttributes({ "service.name": serviceName, ...instance }),
+      sampler: new ParentBasedSampler({ root }),
+      spanProcessors: [new BatchSpanProcessor(exporter, { maxQueueSize: waitingSpansMax })],
+    });
+    this.#tracer = this.#provider.getTracer("go.etcd.io/etcd");
+  }
+
+  startSpan(name: string, traceparent: string | undefined, attributes: Attributes): ExportedSpan | undefined {
+    const parent = parentOf(traceparent);
+    const context = parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT;
+    const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER, attributes }, context);
+    return span.isRecording() ? new ExportedSpan(this.#tracer, span) : undefined;
+  }
+
+  /** Flushes the remaining spans, waiting at most `shutdownMsMax`. */
+  async stop(): Promise<void> {
+    const late = Promise.withResolvers<void>();
+    const timer = new IoAwareTimer(shutdownMsMax, late.resolve).unref();
+    await Promise.race([this.#provider.shutdown().catch(() => {}), late.promise]);
+    timer.cancel();
+  }
+}
+
+class ExportedSpan {
+  readonly #tracer: Tracer;
+  readonly #span: Span;
+
+  constructor(tracer: Tracer, span: Span) {
+    this.#tracer = tracer;
+    this.#span = span;
+  }
+
+  child(name: string, attributes: Attributes): ExportedSpan {
+    const context = trace.setSpan(ROOT_CONTEXT, this.#span);
+    return new ExportedSpan(this.#tracer, this.#tracer.startSpan(name, { attributes }, context));
+  }
+
+  event(name: string): void {
+    this.#span.addEvent(name);
+  }
+
+  end(code?: number, message?: string): void {
+    if (code !== undefined) this.#setStatus(code, message);
+    this.#span.end();
+  }
+
+  #setStatus(code: number, message: string | undefined): void {
+    this.#span.setAttribute("rpc.response.status_code", statusNames.get(code) ?? `CODE(${code})`);
+    if (serverErrorCodes.has(code)) {
+      this.#span.setStatus({ code: SpanStatusCode.ERROR, ...(message === undefined ? {} : { message }) });
+    }
+  }
+}
+
+/** Parses a W3C `traceparent` header. Returns undefined if it is missing, invalid or has an all-zero ID. */
+function parentOf(traceparent: string | undefined) {
+  const match = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(?:-|$)/.exec(traceparent ?? "");
+  if (!match || /^0+$/.test(match[1]!) || /^0+$/.test(match[2]!)) return undefined;
+  return {
+    traceId: match[1]!,
+    spanId: match[2]!,
+    traceFlags: Number.parseInt(match[3]!, 16) & 1,
+    isRemote: true,
+  };
+}

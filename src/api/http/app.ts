@@ -1,0 +1,185 @@
+/**
+ * Serves everything on the client port except gRPC: health checks, metrics, the version and the JSON gateway.
+ * Hono routes the requests. The checks that apply to all of them run before it as plain functions, because
+ * middleware would cost every request several promises.
+ */
+import type { Hono } from "hono";
+import { methodsOf, type Service } from "../../codec/services.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Metrics } from "../../lib/metrics.ts";
+import { type MemberVersions, versionPage } from "../../lib/versions.ts";
+import type { GrpcRoutes, OriginCheck, Peer } from "../../transport/grpc.ts";
+import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
+import { isAddress } from "../../transport/host-header.ts";
+import type { FetchHandler, HttpRequest, HttpResponse, WebSocketGuard } from "../../transport/http.ts";
+import { addConsole } from "./console/console.ts";
+import { Cors, rpcPath } from "./cors.ts";
+import { addPprof, type Profiles } from "./debug/pprof.ts";
+import { addVariables, type Variables } from "./debug/vars.ts";
+import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
+import { createHostCheck } from "./host-whitelist.ts";
+import { createApp, handlerOf, routedPath } from "./routing.ts";
+import { addScrape } from "./scrape.ts";
+import { addServices } from "./services.ts";
+import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
+
+export interface HttpOptions {
+  readonly services: readonly Service[];
+  readonly routes: GrpcRoutes;
+  readonly health: HealthSource;
+  readonly metrics: Metrics;
+  readonly logger: Logger;
+  /** Records statistics for calls that do not use gRPC. */
+  readonly records?: CallRecords | undefined;
+  /** Whether authentication is enabled. */
+  readonly isAuthEnabled?: () => boolean;
+  /** The versions that /version reports. */
+  readonly versions: () => MemberVersions;
+  /** `--cors`: the allowed origins; `*` allows all. */
+  readonly cors: readonly string[];
+  /** Whether TLS connections are admitted only with a client certificate. */
+  readonly requiresClientCertificate?: boolean;
+  /** `--host-whitelist`. */
+  readonly hostWhitelist: readonly string[];
+  /** The variables served at /debug/vars. */
+  readonly variables?: Variables;
+  /** `--enable-pprof`: loads the profiler. */
+  readonly profiles?: (() => Promise<Profiles>) | undefined;
+  /**
+   * `--enable-grpc-gateway`: JSON, Connect, gRPC-web and WebSockets. Without it, the API is available only
+   * over gRPC.
+   */
+  readonly gateway: boolean;
+  /** `--enable-console`. */
+  readonly console?: boolean;
+  /** The control server of `etclite dev`. See `addConsole`. */
+  readonly controlUrl?: string | undefined;
+  /** Maximum size of a request message, the same as for gRPC. */
+  readonly maxReceiveBytes: number;
+}
+
+/** Creates the handler that `transport` calls for each HTTP request on the client port. */
+export function createHttpHandler(options: HttpOptions): FetchHandler {
+  const app = createLoggingApp(options.logger);
+  app.get("/version", () =>
+    textResponse(versionPage(options.versions()), 200, { "Content-Type": "application/json" }),
+  );
+  rejectOtherMethods(app, "/version");
+  addScrape(app, options.metrics);
+  addHealth(app, options.health, options.metrics, options.logger);
+  addVariables(app, options.variables ?? {});
+  if (options.profiles) addPprof(app, options.profiles);
+  if (options.console) addConsole(app, options.gateway, options.controlUrl);
+  if (options.gateway) addServices(app, options);
+  const cors = new Cors(options.cors);
+  const checkAccess = createAccessCheck(options, cors);
+  const route = handlerOf(app, options.gateway);
+  const handler: FetchHandler = (request, peer) => {
+    const access = checkAccess(request, peer);
+    if (!isPeer(access)) return access;
+    const response = route(request, access);
+    if (response instanceof Promise) return response.then((later) => cors.addHeaders(request, later));
+    return cors.addHeaders(request, response);
+  };
+  return options.gateway
+    ? Object.assign(handler, { webSockets: createWebSocketGuard(checkAccess, cors) })
+    : handler;
+}
+
+/** Returns the response to a request that is rejected or is a CORS preflight, or else the peer as which it is served. */
+type AccessCheck = (request: HttpRequest, peer: Peer, isUpgrade?: boolean) => HttpResponse | Peer;
+
+const isPeer = (access: HttpResponse | Peer): access is Peer => "address" in access;
+
+const gatewayPath = /^\/v3(?:beta)?(?:\/|$)/;
+
+function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
+  const checkHost = createHostCheck(options.hostWhitelist, options.logger);
+  const disabledPaths = new Set(
+    options.gateway ? [] : options.services.flatMap(methodsOf).map(({ path }) => path),
+  );
+  return (request, peer, isUpgrade = false) => {
+    const { method, headers } = request;
+    const rejection = checkHost(headers, peer);
+    if (rejection !== undefined) return rejection;
+    if (!options.gateway) {
+      // This precedes CORS, so that a browser's preflight for these paths fails too.
+      if (disabledPaths.has(routedPath(request))) return gatewayDisabled();
+    } else if (peer.certificateCommonName && options.isAuthEnabled?.() === true) {
+      // etcd rejects these too, because its gateway would call the server with its own certificate instead of
+      // the client's.
+      if (gatewayPath.test(routedPath(request))) return commonNameError();
+    }
+    if (method === "OPTIONS") return cors.addHeaders(request, textResponse("", 200));
+    if (cors.trusts(headers.get("origin"), headers.get("host"), peer)) return peer;
+    // CORS only hides a response from the page: it stops neither a form's POST nor a WebSocket.
+    if (!cors.allowsAll && (isUpgrade || method === "POST"))
+      return httpError("403 origin not allowed by --cors\n", 403);
+    if (!peer.secure || !options.requiresClientCertificate) return peer;
+    // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only access control.
+    const path = routedPath(request);
+    if (options.isAuthEnabled?.() === true && (rpcPath.test(path) || gatewayPath.test(path)))
+      return { ...peer, certificateCommonName: undefined };
+    return cors.addHeaders(request, httpError(`403 ${untrustedOriginText}\n`, 403));
+  };
+}
+
+const untrustedOriginText = "a page may use a client certificate only if --cors lists its origin by name";
+
+/** Creates the check for gRPC calls that have an `Origin` header, which a page can send with `fetch`. */
+export function createGrpcOriginCheck(
+  options: Pick<HttpOptions, "cors" | "requiresClientCertificate">,
+): OriginCheck {
+  const cors = new Cors(options.cors);
+  return (origin, host, peer) =>
+    peer.secure && options.requiresClientCertificate && !cors.trusts(origin, host, peer)
+      ? `etclite: ${untrustedOriginText}`
+      : undefined;
+}
+
+/** Checks WebSocket upgrades on the gateway's paths like any gateway request. */
+function createWebSocketGuard(checkAccess: AccessCheck, cors: Cors): WebSocketGuard {
+  return {
+    hasPath: (path) => path.startsWith("/v3/") || path.startsWith("/v3beta/"),
+    check(request, peer) {
+      const access = checkAccess(request, peer, true);
+      if (!isPeer(access)) return access;
+      const redirect = redirectToCleanPath(request, true);
+      return redirect && cors.addHeaders(request, redirect);
+    },
+    acceptsCookie: ({ headers }, peer) => cors.trusts(headers.get("origin"), headers.get("host"), peer),
+  };
+}
+
+/** Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without credentials. */
+export function createMetricsHandler(
+  options: Pick<HttpOptions, "metrics" | "health" | "logger" | "hostWhitelist">,
+): FetchHandler {
+  const app = createLoggingApp(options.logger);
+  addScrape(app, options.metrics);
+  addHealth(app, options.health, options.metrics, options.logger);
+  const checkHost = createHostCheck(options.hostWhitelist, options.logger, isAddress);
+  const route = handlerOf(app);
+  return (request, peer) => checkHost(request.headers, peer) ?? route(request, peer);
+}
+
+/** The error is in Connect's format, so that its clients can display it. */
+function gatewayDisabled(): Response {
+  const message = "Connect and gRPC-web are disabled by --enable-grpc-gateway=false";
+  return textResponse(JSON.stringify({ code: "unimplemented", message }), 404, {
+    "Content-Type": "application/json",
+  });
+}
+
+function commonNameError(): Response {
+  const text =
+    "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
+  return httpError(text, 400);
+}
+
+function createLoggingApp(logger: Logger): Hono {
+  return createApp().onError((error, context) => {
+    logger.warn("failed to serve HTTP request", { path: context.req.path, error: error.message });
+    return httpError("Internal Server Error\n", 500);
+  });
+}

@@ -1,0 +1,264 @@
+/**
+ * Connect and gRPC-web as a framing layer over the gRPC handlers. Protobuf messages pass through as bytes; JSON is
+ * converted in steps, as in the gateway.
+ *
+ * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request and then read,
+ * so it calls them as server-streaming methods, which is identical on the wire.
+ */
+
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { schemaOf } from "../../../codec/messages.ts";
+import type { ServiceMethod } from "../../../codec/services.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import type { GrpcRoutes, Peer } from "../../../transport/grpc.ts";
+import type { CallRecords } from "../../../transport/grpc-server/call-records.ts";
+import { Deframer, messagePrefixBytes } from "../../../transport/grpc-server/deframer.ts";
+import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../../transport/http.ts";
+import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
+import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
+import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
+import { needsIdentity, readBody } from "../request-body.ts";
+import { httpStatusOf, messageTooLarge } from "../status.ts";
+import { textResponse } from "../text-response.ts";
+import { bufferingHeader, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { Base64Decoder, encodeBase64, encodeBase64Chunks } from "./base64-body.ts";
+import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
+
+export interface ConnectOptions {
+  readonly routes: GrpcRoutes;
+  readonly records?: CallRecords | undefined;
+  /** Maximum size of a request message, as protobuf. */
+  readonly maxReceiveBytes: number;
+}
+
+/** Response parts are coalesced into HTTP chunks of about this size. */
+const chunkBytes = 64 * 1024;
+/** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
+const heldJsonBytesMax = 1024 * 1024;
+const jsonOptions = { camelCase: true };
+
+/** Serves one Connect or gRPC-web call. RPC errors are reported in the protocol's format. */
+export function serveConnect(
+  request: HttpRequest,
+  method: ServiceMethod,
+  peer: Peer,
+  options: ConnectOptions,
+): HttpResponse | Promise<HttpResponse> {
+  if (request.method !== "POST") return new Response(null, { status: 405, headers: { Allow: "POST" } });
+  const { headers, body } = request;
+  const protocol = protocolOf(headers.get("content-type") ?? "", method.kind === "unary");
+  if (protocol === undefined) return new Response(null, { status: 415 });
+  try {
+    const { routes, records } = options;
+    const timeoutMs = checkHeaders(protocol, headers);
+    const call = new LocalCall(routes, { path: method.path, metadata: headers, peer, timeoutMs, records });
+    request.onAbort((reason) => call.cancel(reason));
+    const exchange = { call, method, protocol, options };
+    const message = method.kind === "unary" ? commonMessage(exchange, body.peek()) : undefined;
+    if (message !== undefined) {
+      body.cancel();
+      return call.invoke(message, (outcome) =>
+        outcome instanceof EtcdError ? errorResponse(protocol, outcome) : respond(exchange, outcome),
+      );
+    }
+    forwardRequests(exchange, request).catch((error: unknown) => call.fail(EtcdError.from(error)));
+    return call.next().then(
+      (first) => respond(exchange, first),
+      (cause: unknown) => errorResponse(protocol, cause),
+    );
+  } catch (cause) {
+    return errorResponse(protocol, cause);
+  }
+}
+
+function errorResponse(protocol: Protocol, cause: unknown): HttpResponse {
+  const error = EtcdError.from(cause);
+  if (protocol.trailer) return completeResponse(protocol, [protocol.trailer(error)]);
+  return textResponse(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
+    "Content-Type": "application/json",
+  });
+}
+
+function completeResponse({ head, isBase64 }: Protocol, parts: readonly Uint8Array[]): CompleteResponse {
+  return new CompleteResponse(head, isBase64 ? [encodeBase64(Buffer.concat(parts))] : parts);
+}
+
+interface Exchange {
+  readonly call: LocalCall;
+  readonly method: ServiceMethod;
+  readonly protocol: Protocol;
+  readonly options: ConnectOptions;
+}
+
+/**
+ * The message of a unary request whose entire `body` has arrived and needs no waiting. Returns undefined for any other
+ * request, including every invalid one, which `forwardRequests` then reads.
+ */
+function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8Array | undefined {
+  const { call, method, protocol, options } = exchange;
+  if (protocol.isBase64 || needsIdentity(call.peer, body)) return undefined;
+  let message = body;
+  if (body !== undefined && protocol.trailer !== undefined) {
+    const length = body.length - messagePrefixBytes;
+    const isOneMessage =
+      length >= 0 &&
+      body[0] === 0 &&
+      ((body[1]! << 24) | (body[2]! << 16) | (body[3]! << 8) | body[4]!) === length;
+    message = isOneMessage ? body.subarray(messagePrefixBytes) : undefined;
+  }
+  if (message !== undefined && protocol.isJson) {
+    message = parseIfSmall(schemaOf(method.input), message);
+  }
+  return message !== undefined && message.length <= options.maxReceiveBytes ? message : undefined;
+}
+
+/** Passes the messages of the request body to the handler. A method with one request runs only once the body is complete. */
+async function forwardRequests(exchange: Exchange, request: HttpRequest): Promise<void> {
+  const { call, method, protocol, options } = exchange;
+  const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
+  const decode = (message: Uint8Array) => (protocol.isJson ? toProtobuf(exchange, message) : message);
+  let only: Uint8Array | undefined;
+  const envelopes = new Deframer();
+  const base64 = protocol.isBase64 ? new Base64Decoder() : undefined;
+  const chunks: Uint8Array[] = [];
+  let bodyBytes = 0;
+  const partialBytes = () => bodyBytes + envelopes.heldBytes;
+  for await (const chunk of readBody(request, { call, messageBytesMax: bytesMax, partialBytes })) {
+    if (call.isOver) return;
+    if (chunk === undefined) {
+      base64?.end();
+      if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
+      if (method.kind === "bidi_streaming") return call.halfClose();
+      if (protocol.trailer && chunks.length === 0) throw cardinalityError("none");
+      only = await decode(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks));
+      continue;
+    }
+    if (protocol.trailer === undefined) {
+      chunks.push(chunk);
+      bodyBytes += chunk.length;
+      if (bodyBytes > bytesMax) throw messageTooLarge(bodyBytes, bytesMax);
+      continue;
+    }
+    const bytes = base64?.decode(chunk) ?? chunk;
+    if (bytes.length > 0) envelopes.append(bytes, 0, bytes.length);
+    for (let message = take(envelopes, bytesMax); message; message = take(envelopes, bytesMax)) {
+      if (method.kind !== "bidi_streaming") {
+        if (chunks.push(message) > 1) throw cardinalityError("more than one");
+        bodyBytes += message.length;
+        continue;
+      }
+      await call.send(await decode(message));
+      await yieldIfOverBudget();
+    }
+  }
+  await call.send(only!);
+}
+
+/** The next complete message, if any. An oversized one is rejected as soon as its prefix has arrived. */
+function take(envelopes: Deframer, bytesMax: number): Uint8Array | undefined {
+  if (!envelopes.hasPrefix) return undefined;
+  const { messageFlag, messageLength } = envelopes;
+  if (messageFlag !== 0) throw protocolError(`expected an uncompressed message, got flags ${messageFlag}`);
+  if (messageLength > bytesMax) throw messageTooLarge(messageLength, bytesMax);
+  return envelopes.hasMessage ? envelopes.take() : undefined;
+}
+
+const protocolError = (problem: string) =>
+  new EtcdError(GrpcCode.invalidArgument, `protocol error: ${problem}`);
+
+const cardinalityError = (count: string) =>
+  new EtcdError(GrpcCode.unimplemented, `protocol error: expected one request message, got ${count}`);
+
+async function toProtobuf({ method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
+  const message = await runSteps(
+    parseDocument(schemaOf(method.input), json, jsonBytesMax(options.maxReceiveBytes)),
+  );
+  if (message.length > options.maxReceiveBytes)
+    throw messageTooLarge(message.length, options.maxReceiveBytes);
+  return message;
+}
+
+/** Responds once the first response message is known. `first` is undefined if the call ended without one. */
+function respond(exchange: Exchange, first: MessageParts | undefined): HttpResponse {
+  const { call, method, protocol } = exchange;
+  if (method.kind === "unary" && first !== undefined && sizeOf(first) <= singleStepBytesMax) {
+    call.release();
+    const parts = protocol.isJson ? [messageJson(schemaOf(method.output), first, jsonOptions)] : first;
+    if (protocol.trailer === undefined) return new CompleteResponse(protocol.head, parts);
+    return completeResponse(protocol, [
+      envelopePrefix(0, sizeOf(parts)),
+      ...parts,
+      protocol.trailer(undefined),
+    ]);
+  }
+  const chunks = responseChunks(exchange, first);
+  const body = streamOf(
+    async () => (await chunks.next()).value,
+    () => call.cancel(),
+  );
+  return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
+}
+
+/** Every message starts a new chunk. A message counts against the connection's send budget until its last chunk is read. */
+async function* responseChunks(
+  exchange: Exchange,
+  first: MessageParts | undefined,
+): AsyncGenerator<Uint8Array, undefined> {
+  const { call, protocol } = exchange;
+  const onWire = (chunks: Iterable<Uint8Array>) => (protocol.isBase64 ? encodeBase64Chunks(chunks) : chunks);
+  let error: EtcdError | undefined;
+  try {
+    for (let message = first; message; message = await call.next()) {
+      yield* onWire(coalesce(await encode(exchange, message)));
+    }
+  } catch (cause) {
+    // Without a trailer, only an aborted response shows that the body is incomplete.
+    if (protocol.trailer === undefined) throw cause;
+    error = EtcdError.from(cause);
+  }
+  if (protocol.trailer) yield* onWire([protocol.trailer(error)]);
+  return undefined;
+}
+
+/** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
+async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Iterable<Uint8Array>> {
+  if (!protocol.isJson) return protocol.trailer ? prefixed(sizeOf(message), message) : message;
+  const json = () => writeMessage(schemaOf(method.output), message, jsonOptions);
+  if (protocol.trailer === undefined) return json();
+  const { length, parts } = await runSteps(measure(json()));
+  return prefixed(length, parts ?? json());
+}
+
+/** The total length of `source`, and its parts unless they exceed `heldJsonBytesMax`. */
+function* measure(source: Iterable<Uint8Array>): Steps<{ length: number; parts: Uint8Array[] | undefined }> {
+  let parts: Uint8Array[] | undefined = [];
+  let length = 0;
+  for (const part of source) {
+    if (length > 0) yield;
+    length += part.length;
+    if (length > heldJsonBytesMax) parts = undefined;
+    parts?.push(part);
+  }
+  return { length, parts };
+}
+
+function* prefixed(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array> {
+  yield envelopePrefix(0, length);
+  yield* parts;
+}
+
+/** Joins small parts into chunks. Large parts pass through without being copied. */
+function* coalesce(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
+  let held: Uint8Array[] = [];
+  let heldBytes = 0;
+  for (const part of parts) {
+    if (heldBytes > 0 && heldBytes + part.length > chunkBytes) {
+      yield held.length === 1 ? held[0]! : Buffer.concat(held);
+      held = [];
+      heldBytes = 0;
+    }
+    held.push(part);
+    heldBytes += part.length;
+  }
+  if (heldBytes > 0) yield held.length === 1 ? held[0]! : Buffer.concat(held);
+}

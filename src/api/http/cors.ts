@@ -1,0 +1,86 @@
+/**
+ * `--cors`: the origins that may call the server from a browser.
+ *
+ * A browser adds its client certificate and its cookies to the requests of any page. These ambient credentials count only for
+ * a trusted origin: the server's own, or one that is listed by name. `*` allows every origin, and trusts none.
+ */
+import type { Peer } from "../../transport/grpc.ts";
+import {
+  CompleteResponse,
+  type HeaderFields,
+  type HttpRequest,
+  type HttpResponse,
+} from "../../transport/http.ts";
+import { routedPath } from "./routing.ts";
+
+/** The values that etcd sends. */
+const etcdMethods = "POST, GET, OPTIONS, PUT, DELETE";
+const etcdHeaders = "accept, content-type, authorization";
+
+/** gRPC-web and Connect add their own headers, and their callers may send `token` and `hasleader`. */
+const rpcHeaders = [
+  etcdHeaders,
+  "connect-protocol-version",
+  "connect-timeout-ms",
+  "connect-content-encoding",
+  "connect-accept-encoding",
+  "content-encoding",
+  "accept-encoding",
+  "grpc-message-type",
+  "x-grpc-web",
+  "x-user-agent",
+  "grpc-timeout",
+  "token",
+  "hasleader",
+].join(", ");
+const rpcExposed =
+  "Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin, Content-Encoding, Connect-Content-Encoding";
+
+/** Matches the paths of Connect and gRPC-web. */
+export const rpcPath = /^\/[\w.]+\.\w+\/\w+$/;
+
+export class Cors {
+  /** The response headers for each allowed origin, on Connect and gRPC-web paths and on other paths. */
+  readonly #origins = new Map<string, { readonly rpc: HeaderFields; readonly other: HeaderFields }>();
+
+  /** `allowed` lists origins; `*` allows all. */
+  constructor(allowed: readonly string[]) {
+    for (const origin of allowed) {
+      const other = {
+        "Access-Control-Allow-Methods": etcdMethods,
+        "Access-Control-Allow-Origin": origin,
+        "Access-Control-Allow-Headers": etcdHeaders,
+        ...(origin !== "*" && { "Access-Control-Allow-Credentials": "true", Vary: "Origin" }),
+      };
+      const rpc = {
+        ...other,
+        "Access-Control-Allow-Headers": rpcHeaders,
+        "Access-Control-Expose-Headers": rpcExposed,
+      };
+      this.#origins.set(origin, { rpc, other });
+    }
+  }
+
+  /** Adds the CORS headers to `response` if the request's origin is allowed. */
+  addHeaders(request: HttpRequest, response: HttpResponse): HttpResponse {
+    const allowed = this.#origins.get(request.headers.get("origin") ?? "*") ?? this.#origins.get("*");
+    if (allowed === undefined) return response;
+    const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
+    if (response instanceof CompleteResponse)
+      return new CompleteResponse(response.head.with(fields), response.parts);
+    for (const [name, value] of Object.entries(fields)) response.headers.set(name, value);
+    return response;
+  }
+
+  get allowsAll(): boolean {
+    return this.#origins.has("*");
+  }
+
+  /** Whether a request to `host` has no `origin`, the server's own, or one that is listed by name. */
+  trusts(origin: string | undefined, host: string | undefined, { secure }: Peer): boolean {
+    if (origin === undefined || (origin !== "*" && this.#origins.has(origin))) return true;
+    // A plaintext connection may come from a proxy that terminates TLS. The reverse is a page that the network can forge.
+    const schemes = secure ? ["https"] : ["http", "https"];
+    return schemes.some((scheme) => origin === URL.parse(`${scheme}://${host ?? ""}`)?.origin);
+  }
+}

@@ -1,0 +1,337 @@
+/**
+ * The JSON gateway: `POST /v3/kv/put {"key": "Zm9v", "value": "YmFy"}`. It matches grpc-gateway as etcd
+ * configures it: bytes are base64, 64-bit integers are strings, field names are those of the .proto files,
+ * and default values are omitted. Requests may also use camelCase names, and unknown fields are ignored. A
+ * streaming response has one `{"result": ...}` per line.
+ *
+ * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (see `plainTextOf`).
+ */
+import { getQueryParam } from "hono/utils/url";
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { schemaOf } from "../../../codec/messages.ts";
+import { methodsOf, type Service, type ServiceMethod } from "../../../codec/services.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import type { GrpcRoutes, Metadata, Peer } from "../../../transport/grpc.ts";
+import type { CallRecords } from "../../../transport/grpc-server/call-records.ts";
+import { parseGrpcTimeout } from "../../../transport/grpc-server/timeout.ts";
+import {
+  CompleteResponse,
+  type FetchHandler,
+  type HttpHeaders,
+  type HttpRequest,
+  type HttpResponse,
+  PreparedHead,
+} from "../../../transport/http.ts";
+import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
+import { needsIdentity, readBody } from "../request-body.ts";
+import { httpStatusOf, messageTooLarge } from "../status.ts";
+import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { gatewayPaths } from "./paths.ts";
+import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
+import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
+import { ValueSplitter } from "./value-splitter.ts";
+
+export interface GatewayOptions {
+  readonly services: readonly Service[];
+  readonly routes: GrpcRoutes;
+  /** Records call statistics. */
+  readonly records?: CallRecords | undefined;
+  /** Maximum size of a request message, as protobuf. */
+  readonly maxReceiveBytes: number;
+}
+
+/** Creates the handler for all paths below /v3/ and /v3beta/. */
+export function createGateway(options: GatewayOptions): FetchHandler {
+  const methods = new Map(options.services.flatMap(methodsOf).map((method) => [method.path, method]));
+  const served = new Map<string, ServiceMethod>();
+  for (const [path, name] of Object.entries(gatewayPaths)) {
+    const method = methods.get(`/${name}`);
+    if (method) served.set(path, method).set(path.replace("/v3/", "/v3beta/"), method);
+  }
+  return (request, peer) => {
+    const method = served.get(request.path) ?? served.get(unescaped(request.path));
+    if (method === undefined) return errorResponse(new EtcdError(GrpcCode.notFound, "Not Found"));
+    if (request.method !== "POST") {
+      return errorResponse(new EtcdError(GrpcCode.unimplemented, "Method Not Allowed"));
+    }
+    try {
+      return new GatewayExchange(request, peer, method, options).respond();
+    } catch (error) {
+      return errorResponse(error);
+    }
+  };
+}
+
+/**
+ * One HTTP request and its response. An error thrown before the response has started becomes an error
+ * response.
+ */
+class GatewayExchange {
+  readonly #method: ServiceMethod;
+  readonly #options: GatewayOptions;
+  readonly #request: HttpRequest;
+  readonly #timeoutMs: number | undefined;
+  readonly #isPlain: boolean;
+  readonly #peer: Peer;
+  readonly #metadata: Metadata;
+
+  /** @throws EtcdError InvalidArgument for a malformed timeout. */
+  constructor(request: HttpRequest, peer: Peer, method: ServiceMethod, options: GatewayOptions) {
+    this.#method = method;
+    this.#options = options;
+    this.#request = request;
+    this.#metadata = metadataOf(request.headers);
+    this.#timeoutMs = timeoutOf(request.headers);
+    this.#isPlain = request.url.includes("?") && getQueryParam(request.url, "keys") === "utf8";
+    // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
+    // send a token.
+    this.#peer =
+      peer.certificateCommonName === undefined ? peer : { ...peer, certificateCommonName: undefined };
+  }
+
+  respond(): HttpResponse | Promise<HttpResponse> {
+    if (this.#method.kind === "bidi_streaming") {
+      const call = this.#open();
+      void this.#sendAll(call);
+      return this.#streamingResponse(call);
+    }
+    const { body } = this.#request;
+    const json = body.peek();
+    const message =
+      json && !needsIdentity(this.#peer, json)
+        ? parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf)
+        : undefined;
+    if (message !== undefined) {
+      body.cancel();
+      return this.#respondTo(message);
+    }
+    return this.#firstMessage()
+      .then((first) => this.#respondTo(first))
+      .catch(errorResponse);
+  }
+
+  #respondTo(message: Uint8Array): HttpResponse | Promise<HttpResponse> {
+    const { maxReceiveBytes } = this.#options;
+    if (message.length > maxReceiveBytes) throw messageTooLarge(message.length, maxReceiveBytes);
+    const call = this.#open();
+    if (this.#method.kind === "unary")
+      return call.invoke(message, (outcome) => this.#unaryResponse(call, outcome));
+    void call.send(message);
+    return this.#streamingResponse(call);
+  }
+
+  #open(): LocalCall {
+    const { routes, records } = this.#options;
+    const call = new LocalCall(routes, {
+      path: this.#method.path,
+      metadata: this.#metadata,
+      peer: this.#peer,
+      timeoutMs: this.#timeoutMs,
+      records,
+    });
+    this.#request.onAbort((reason) => call.cancel(reason));
+    return call;
+  }
+
+  // ---- request ----
+
+  /**
+   * Returns the first message of the body, or an empty message if there is none. The rest of the body is
+   * ignored.
+   */
+  async #firstMessage(): Promise<Uint8Array> {
+    for await (const message of this.#messages()) return message;
+    return new Uint8Array(0);
+  }
+
+  /**
+   * Forwards all request messages. As in etcd's gateway, a malformed body half-closes the call and responses
+   * continue.
+   */
+  async #sendAll(call: LocalCall): Promise<void> {
+    try {
+      for await (const message of this.#messages()) {
+        if (message.length > this.#options.maxReceiveBytes) break;
+        await call.send(message);
+        if (call.isOver) return;
+      }
+    } catch {
+      // Half-closed below.
+    }
+    call.halfClose();
+  }
+
+  async *#messages(): AsyncGenerator<Uint8Array, void, undefined> {
+    const messageBytesMax = jsonBytesMax(this.#options.maxReceiveBytes);
+    const splitter = new ValueSplitter(messageBytesMax);
+    const call = { path: this.#method.path, metadata: this.#metadata, peer: this.#peer };
+    const options = { call, messageBytesMax, partialBytes: () => splitter.partialBytes };
+    for await (const chunk of readBody(this.#request, options)) {
+      if (chunk === undefined) break;
+      for (const text of splitter.push(chunk)) {
+        if (text === undefined) await yieldIfOverBudget();
+        else yield await runSteps(parseMessage(schemaOf(this.#method.input), text, this.#bytesOf));
+      }
+    }
+    splitter.end();
+  }
+
+  get #bytesOf(): BytesOf {
+    return this.#isPlain ? bytesOfPlainText : fromBase64;
+  }
+
+  // ---- response ----
+
+  #unaryResponse(call: LocalCall, outcome: MessageParts | EtcdError): HttpResponse {
+    if (outcome instanceof EtcdError) return errorResponse(outcome);
+    const output = schemaOf(this.#method.output);
+    if (sizeOf(outcome) <= singleStepBytesMax) {
+      call.release();
+      return new CompleteResponse(okHead, [messageJson(output, outcome, this.#writeOptions)]);
+    }
+    const chunks = writeMessage(output, outcome, this.#writeOptions);
+    const next = async (): Promise<Uint8Array | undefined> => {
+      const { done, value } = chunks.next();
+      if (!done) return value;
+      call.release();
+      return undefined;
+    };
+    return new Response(
+      streamOf(next, () => call.release()),
+      { headers: okHeaders },
+    );
+  }
+
+  /** Streams the responses as lines. Waits for the first message, because it determines the HTTP status. */
+  async #streamingResponse(call: LocalCall): Promise<Response> {
+    let first: readonly Uint8Array[] | undefined;
+    try {
+      first = await call.next();
+      if (first === undefined) return new Response(null, { status: 200 });
+    } catch (error) {
+      const { code, message } = EtcdError.from(error);
+      const headers = { "Content-Type": "application/json" };
+      return new Response(errorLine(code, message), { status: httpStatusOf(code), headers });
+    }
+    // Each message is one write and therefore one HTTP chunk, as in etcd: etcd3gw and etcd3-py parse chunk by chunk.
+    const next = async (): Promise<string | Uint8Array | undefined> => {
+      try {
+        const message = first ?? (await call.next());
+        first = undefined;
+        return message && (await this.#line(message));
+      } catch (error) {
+        if (failed) return undefined;
+        failed = true;
+        const { code, message } = EtcdError.from(error);
+        return errorLine(code, message);
+      }
+    };
+    let failed = false;
+    return new Response(
+      streamOf(next, () => call.cancel()),
+      { headers: { ...okHeaders, [bufferingHeader]: "no" } },
+    );
+  }
+
+  #line(message: MessageParts): Uint8Array | Promise<Uint8Array> {
+    const output = schemaOf(this.#method.output);
+    const options = { ...this.#writeOptions, escapeHtml: true };
+    if (sizeOf(message) <= singleStepBytesMax) {
+      return Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]);
+    }
+    function* chunks(): Generator<Uint8Array> {
+      yield lineStart;
+      yield* writeMessage(output, message, options);
+      yield lineEnd;
+    }
+    return joinChunks(chunks());
+  }
+
+  get #writeOptions(): WriteOptions {
+    return this.#isPlain ? plainOptions : base64Options;
+  }
+}
+
+const base64Options: WriteOptions = {};
+const plainOptions: WriteOptions = { textOf: plainTextOf };
+const lineStart = Buffer.from('{"result":');
+const lineEnd = Buffer.from("}\n");
+
+function unescaped(path: string): string {
+  try {
+    return decodeURIComponent(path);
+  } catch {
+    return path;
+  }
+}
+
+const okHeaders = {
+  "Content-Type": "application/json",
+  "Grpc-Metadata-Content-Type": "application/grpc",
+};
+
+const okHead = new PreparedHead(200, okHeaders);
+
+/**
+ * Returns the `Grpc-Timeout` header in milliseconds.
+ * @throws EtcdError InvalidArgument if it is malformed.
+ */
+function timeoutOf(headers: HttpHeaders): number | undefined {
+  const text = headers.get("grpc-timeout");
+  if (text === undefined) return undefined;
+  const timeout = parseGrpcTimeout(text);
+  if (typeof timeout === "number") return timeout;
+  throw new EtcdError(GrpcCode.invalidArgument, `invalid grpc-timeout: ${text}`);
+}
+
+const errorLine = (code: number, message: string): string =>
+  `${escapeHtml(JSON.stringify({ error: { code, message } }))}\n`;
+
+function errorResponse(error: unknown): CompleteResponse {
+  const { code, message } = EtcdError.from(error);
+  const headers: Record<string, string> = { "Content-Type": "application/json" };
+  if (code === GrpcCode.unauthenticated) headers["WWW-Authenticate"] = message;
+  const body = Buffer.from(JSON.stringify({ code, message }));
+  return new CompleteResponse(new PreparedHead(httpStatusOf(code), headers), [body]);
+}
+
+const prefix = "grpc-metadata-";
+
+/**
+ * Converts HTTP headers to gRPC metadata as grpc-gateway does: `Authorization` is kept, and `Grpc-Metadata-X`
+ * becomes `x`.
+ */
+function metadataOf(headers: HttpHeaders): Metadata {
+  let metadata: Map<string, string> | undefined;
+  for (const name of headers.keys()) {
+    const isPrefixed = name.startsWith(prefix);
+    if (!isPrefixed && (name !== "authorization" || metadata?.has(name))) continue;
+    metadata ??= new Map();
+    metadata.set(isPrefixed ? name.slice(prefix.length) : name, headers.get(name)!);
+  }
+  return metadata ?? noMetadata;
+}
+
+const noMetadata: Metadata = new Map();
+
+const marker = "base64:";
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/**
+ * Encodes bytes as plain text, for hand-written requests (`?keys=utf8`). Bytes that are not valid UTF-8, or
+ * that themselves start with `base64:`, are written as `base64:...`. Input with that prefix is decoded as
+ * base64.
+ */
+function plainTextOf(bytes: Uint8Array): string {
+  try {
+    const text = decoder.decode(bytes);
+    if (!text.startsWith(marker)) return text;
+  } catch {
+    // Not UTF-8.
+  }
+  return marker + Buffer.from(bytes).toString("base64");
+}
+
+function bytesOfPlainText(text: string): Uint8Array | undefined {
+  return text.startsWith(marker) ? fromBase64(text.slice(marker.length)) : encodeUtf8(text);
+}

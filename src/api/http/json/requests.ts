@@ -1,0 +1,178 @@
+/**
+ * Converts JSON requests to protobuf with `@bufbuild/protobuf`. Where the library and Go's protojson differ, this module
+ * follows protojson: 64-bit integers keep their precision without quotes and may have an exponent, and other integer
+ * notations and irregular base64 are rejected.
+ */
+import {
+  type DescField,
+  type DescMessage,
+  fromJson,
+  type JsonValue,
+  ScalarType,
+  toBinary,
+} from "@bufbuild/protobuf";
+import { reflect } from "@bufbuild/protobuf/reflect";
+import { FieldWriter } from "../../../codec/field-writer.ts";
+import { finish, type Steps } from "../../../lib/steps.ts";
+import { invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
+
+/** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
+export type BytesOf = (text: string) => Uint8Array | undefined;
+
+/** Converting a request of up to this size takes a few milliseconds at most. */
+const singleStepBytesMax = 8 * 1024;
+const messagesPerStep = 256;
+
+/**
+ * Maximum size in bytes of a JSON request, given the limit for its protobuf form. The margin covers base64
+ * and field names.
+ */
+export const jsonBytesMax = (maxReceiveBytes: number): number => 2 * maxReceiveBytes + 64 * 1024;
+
+/** Like `parseDocument`, in one step. Returns undefined if `json` is too large for that, or invalid. */
+export function parseIfSmall(desc: DescMessage, json: Uint8Array, bytesOf?: BytesOf): Uint8Array | undefined {
+  if (json.length > singleStepBytesMax) return undefined;
+  try {
+    return finish(parseDocument(desc, json, jsonBytesMax(0), bytesOf));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Like `parseMessage`, for bytes that must hold exactly one JSON object.
+ * @throws EtcdError InvalidArgument, or ResourceExhausted if the object exceeds the limits that follow from `bytesMax`.
+ */
+export function* parseDocument(
+  desc: DescMessage,
+  json: Uint8Array,
+  bytesMax: number,
+  bytesOf?: BytesOf,
+): Steps<Uint8Array> {
+  const splitter = new ValueSplitter(bytesMax);
+  let document: JsonText | undefined;
+  for (const text of splitter.push(json)) {
+    if (text === undefined) yield;
+    else if (document === undefined) document = text;
+    else throw invalidJson("expected one object, got several");
+  }
+  splitter.end();
+  if (document === undefined) throw invalidJson("expected an object, got nothing");
+  return yield* parseMessage(desc, document, bytesOf);
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/**
+ * Converts a JSON object to protobuf. Both .proto and camelCase names are accepted, and unknown fields are ignored.
+ * @throws EtcdError InvalidArgument.
+ */
+export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromBase64): Steps<Uint8Array> {
+  const conversion = new Conversion(bytesOf);
+  try {
+    const text = utf8.decode(json.bytes);
+    const hasLongNumber = /[:,[\s]-?[\d.]{16}/.test(text);
+    yield* conversion.message(desc, JSON.parse(text, hasLongNumber ? keepPrecision : undefined));
+  } catch (error) {
+    throw invalidJson((error as Error).message);
+  }
+  // protojson allows duplicates among unknown fields, so their presence makes the count inconclusive.
+  if (!conversion.hasUnknownFields && conversion.memberCount < json.memberCount)
+    throw invalidJson("a field is set multiple times");
+  return yield* conversion.writer.finish();
+}
+
+/** A reviver that reads a number from its source text if a double may be too narrow for it. */
+function keepPrecision(_name: string, value: unknown, context?: { source: string }): unknown {
+  if (typeof value !== "number" || context!.source.length < 16) return value;
+  return integerOf(context!.source) ?? Number.NaN;
+}
+
+/** Passes one message at a time to the library, which cannot pause within a call. */
+class Conversion {
+  readonly writer = new FieldWriter();
+  memberCount = 0;
+  hasUnknownFields = false;
+  readonly #bytesOf: BytesOf;
+  #messageCount = 0;
+
+  constructor(bytesOf: BytesOf) {
+    this.#bytesOf = bytesOf;
+  }
+
+  *message(desc: DescMessage, json: unknown): Steps<void> {
+    if (++this.#messageCount % messagesPerStep === 0) yield;
+    if (typeof json !== "object" || json === null || Array.isArray(json))
+      throw new Error(`expected an object for ${desc.typeName}`);
+    // Nested messages are left empty here, so that the library still checks lists and oneofs.
+    const shallow: Record<string, unknown> = {};
+    const nested = new Map<DescField, unknown[]>();
+    for (const [name, value] of Object.entries(json)) {
+      const field = desc.fields.find((field) => field.name === name || field.jsonName === name);
+      this.memberCount++;
+      if (field === undefined) this.hasUnknownFields = true;
+      else if (value === null) {
+        // Unlike protojson, the library would count null as the oneof's value.
+        if (field.oneof === undefined) shallow[name] = null;
+      } else if (field.message !== undefined) {
+        nested.set(field, Array.isArray(value) ? value : [value]);
+        shallow[name] = Array.isArray(value) ? [] : {};
+      } else if (Array.isArray(value)) shallow[name] = value.map((item) => this.#scalar(field, item));
+      else shallow[name] = this.#scalar(field, value);
+    }
+    const message = fromJson(desc, shallow as JsonValue, { ignoreUnknownFields: true });
+    for (const field of nested.keys()) reflect(desc, message).clear(field);
+    this.writer.fields(toBinary(desc, message));
+    for (const [field, items] of nested) {
+      for (const item of items) {
+        this.writer.begin(field.number);
+        yield* this.message(field.message!, item);
+        this.writer.end();
+      }
+    }
+  }
+
+  /** The library accepts a Uint8Array for a `bytes` field, and a decimal string for any integer. */
+  #scalar({ name, scalar }: DescField, json: unknown): unknown {
+    if (scalar === undefined || scalar === ScalarType.BOOL || scalar === ScalarType.STRING) return json;
+    let value: unknown;
+    if (scalar === ScalarType.BYTES) value = typeof json === "string" ? this.#bytesOf(json) : undefined;
+    else if (typeof json !== "object") value = integerOf(String(json))?.toString();
+    if (value !== undefined) return value;
+    const shown = typeof json === "object" ? "not a scalar" : typeof json === "string" ? `"${json}"` : json;
+    throw new Error(`invalid value for ${ScalarType[scalar].toLowerCase()} field ${name}: ${shown}`);
+  }
+}
+
+/**
+ * Parses a JSON number that is an integer in any notation (`1e3`, `5.0`). Returns undefined if it is not an
+ * integer or has more than 20 digits.
+ */
+function integerOf(raw: string): bigint | undefined {
+  const match = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d{1,4}))?$/.exec(raw);
+  if (!match) return undefined;
+  const [, sign, integerPart, fraction = "", exponentText = "0"] = match;
+  const digits = `${integerPart}${fraction}`.replace(/^0+/, "");
+  if (digits === "") return 0n;
+  const length = digits.length + Number(exponentText) - fraction.length;
+  if (length <= 0 || length > 20 || /[1-9]/.test(digits.slice(length))) return undefined;
+  return BigInt(sign + digits.slice(0, length).padEnd(length, "0"));
+}
+
+/**
+ * Decodes standard or URL-safe base64. Padding is expected only if the length is a multiple of 4. Returns
+ * undefined for invalid input.
+ */
+export function fromBase64(text: string): Uint8Array | undefined {
+  // Fast path: almost all input is canonical base64, and re-encoding verifies that much faster than the
+  // patterns below.
+  const bytes = Buffer.from(text, "base64");
+  if (bytes.toString("base64") === text) return bytes;
+  const encoded = /[\r\n]/.test(text) ? text.replaceAll(/[\r\n]/g, "") : text;
+  const isPadded = text.length % 4 === 0;
+  const isUrl = /[-_]/.test(encoded);
+  const digits = encoded.replace(/={1,2}$/, "");
+  if (!(isUrl ? /^[\w-]*$/ : /^[A-Za-z0-9+/]*$/).test(digits)) return undefined;
+  if (digits.length % 4 === 1 || (isPadded ? encoded.length % 4 !== 0 : digits !== encoded)) return undefined;
+  return Buffer.from(encoded, isUrl ? "base64url" : "base64");
+}

@@ -1,0 +1,184 @@
+/**
+ * Converts protobuf responses to JSON with `@bufbuild/protobuf`, as protojson does for etcd: 64-bit integers as strings, bytes
+ * in base64, default values omitted. A large response is converted a few fields at a time, so it needs little memory and does
+ * not block the event loop.
+ */
+import { type DescField, type DescMessage, fromBinary, ScalarType, toJson } from "@bufbuild/protobuf";
+import { messageDepthLimit, Reader } from "../../../codec/protowire-read.ts";
+import { assert } from "../../../lib/assert.ts";
+import { concatBytes, noBytes } from "../../../lib/bytes.ts";
+
+/** Approximate size of an output chunk, and of the input of one call to the library. */
+const chunkBytes = 16 * 1024;
+/** Converting a message of up to this size takes a few milliseconds at most. */
+export const singleStepBytesMax = 64 * 1024;
+
+export interface WriteOptions {
+  /** Escape `<`, `>` and `&` as Go's encoding/json does. Used for streaming responses. */
+  readonly escapeHtml?: boolean;
+  /** Converts a `bytes` field to text, replacing the default base64. */
+  readonly textOf?: (bytes: Uint8Array) => string;
+  /** Use protobuf's JSON names (`rangeEnd`), as Connect does, instead of the names in the .proto files. */
+  readonly camelCase?: boolean;
+}
+
+/** Yields the JSON of the message that is the concatenation of `parts`. */
+export function* writeMessage(
+  desc: DescMessage,
+  parts: readonly Uint8Array[],
+  options: WriteOptions = {},
+): Generator<Buffer, void, undefined> {
+  let chunk = "";
+  for (const text of textsOf(desc, parts, options)) {
+    chunk += text;
+    if (chunk.length < chunkBytes) continue;
+    yield Buffer.from(chunk);
+    chunk = "";
+  }
+  if (chunk !== "") yield Buffer.from(chunk);
+}
+
+/** Like `writeMessage`, in one step. For messages of up to `singleStepBytesMax`. */
+export function messageJson(desc: DescMessage, parts: readonly Uint8Array[], options: WriteOptions): Buffer {
+  return Buffer.from(stringify(jsonOf(desc, parts, options), options));
+}
+
+type JsonObject = Record<string, unknown>;
+
+const nameOf = (field: DescField, { camelCase }: WriteOptions): string =>
+  camelCase ? field.jsonName : field.name;
+
+function jsonOf(desc: DescMessage, parts: readonly Uint8Array[], options: WriteOptions): JsonObject {
+  const message = fromBinary(desc, concatBytes(parts), { recursionLimit: 2 * messageDepthLimit });
+  const json = toJson(desc, message, { useProtoFieldName: !options.camelCase }) as JsonObject;
+  return options.textOf ? withPlainText(desc, json, options) : json;
+}
+
+/** Applies `options.textOf` to every `bytes` field of `json`, in place. */
+function withPlainText(desc: DescMessage, json: JsonObject, options: WriteOptions): JsonObject {
+  for (const field of desc.fields) {
+    const name = nameOf(field, options);
+    const value = json[name];
+    if (value === undefined || (field.message === undefined && field.scalar !== ScalarType.BYTES)) continue;
+    const convert = (item: unknown) =>
+      field.message
+        ? withPlainText(field.message, item as JsonObject, options)
+        : options.textOf!(Buffer.from(item as string, "base64"));
+    json[name] = Array.isArray(value) ? value.map(convert) : convert(value);
+  }
+  return json;
+}
+
+function stringify(json: unknown, options: WriteOptions): string {
+  const text = JSON.stringify(json);
+  return options.escapeHtml ? escapeHtml(text) : text;
+}
+
+/** Yields the JSON of a message in fragments. The elements of a repeated field must be adjacent in `parts`. */
+function* textsOf(desc: DescMessage, parts: readonly Uint8Array[], options: WriteOptions): Generator<string> {
+  let previous: DescField | undefined;
+  const closer = () => (previous?.fieldKind === "list" ? "]" : "");
+  yield "{";
+  for (const { number, encoded, largeValue } of batchesOf(parts)) {
+    const field = desc.fields.find((field) => field.number === number);
+    if (field === undefined) continue;
+    const name = nameOf(field, options);
+    const isList = field.fieldKind === "list";
+    let texts: Iterable<string>;
+    if (largeValue && field.message) texts = textsOf(field.message, largeValue, options);
+    else if (largeValue && field.scalar === ScalarType.BYTES) {
+      // Where Uint8Array lacks `toBase64`, as on Node 22, the library builds the string one character at a time.
+      const bytes = Buffer.concat(largeValue);
+      texts = [options.textOf ? stringify(options.textOf(bytes), options) : `"${bytes.toString("base64")}"`];
+    } else {
+      const value = jsonOf(desc, encoded, options)[name];
+      if (value === undefined) continue;
+      texts = [isList ? stringify(value, options).slice(1, -1) : stringify(value, options)];
+    }
+    yield field === previous ? "," : `${closer()}${previous ? "," : ""}"${name}":${isList ? "[" : ""}`;
+    previous = field;
+    yield* texts;
+  }
+  yield `${closer()}}`;
+}
+
+/** Adjacent occurrences of one field. */
+interface Batch {
+  readonly number: number;
+  /** The occurrences with their tags. */
+  readonly encoded: Uint8Array[];
+  /** Set for a value larger than `chunkBytes`, which is always alone in its batch. */
+  readonly largeValue: Uint8Array[] | undefined;
+}
+
+function* batchesOf(parts: readonly Uint8Array[]): Generator<Batch> {
+  let batch: Batch | undefined;
+  let batchBytes = 0;
+  for (const input = new SplitMessage(parts); input.more(); ) {
+    const { reader } = input;
+    const start = reader.at;
+    const tag = reader.tag();
+    assert((tag & 5) === 0, "etcd's messages have only varint and length-delimited fields");
+    const integer = reader.uint();
+    const length = (tag & 7) === 2 ? integer : 0;
+    const head = reader.bytes.subarray(start, reader.at);
+    const value = input.take(length);
+    batchBytes += head.length + length;
+    if (batch?.number !== tag >>> 3 || batchBytes > chunkBytes) {
+      if (batch) yield batch;
+      batch = { number: tag >>> 3, encoded: [], largeValue: length > chunkBytes ? value : undefined };
+      batchBytes = head.length + length;
+    }
+    batch.encoded.push(head);
+    for (const view of value) batch.encoded.push(view);
+  }
+  if (batch) yield batch;
+}
+
+/** Maximum size of a tag and the varint that follows it. */
+const fieldHeadBytes = 15;
+
+/** Reads a message that is split over several arrays at arbitrary offsets, without joining them. */
+class SplitMessage {
+  reader = new Reader(noBytes);
+  /** The parts after `reader`, in reverse order. */
+  readonly #unread: Uint8Array[];
+
+  constructor(parts: readonly Uint8Array[]) {
+    this.#unread = parts.toReversed();
+  }
+
+  /** Whether another field follows. If so, `reader` holds its tag and its varint value or length. */
+  more(): boolean {
+    while (this.#unread.length > 0 && this.reader.end - this.reader.at < fieldHeadBytes) {
+      const part = this.#unread.pop()!;
+      if (!this.reader.more()) this.reader = new Reader(part);
+      else {
+        this.reader = new Reader(concatBytes([this.reader.rest(), part.subarray(0, fieldHeadBytes)]));
+        if (part.length > fieldHeadBytes) this.#unread.push(part.subarray(fieldHeadBytes));
+      }
+    }
+    return this.reader.more();
+  }
+
+  /** Reads `length` bytes, as views into the parts. */
+  take(length: number): Uint8Array[] {
+    const views: Uint8Array[] = [];
+    for (let left = length; ; this.reader = new Reader(this.#unread.pop()!)) {
+      const view = this.reader.bytes.subarray(this.reader.at, this.reader.at + left);
+      views.push(view);
+      this.reader.at += view.length;
+      left -= view.length;
+      if (left === 0) return views;
+      assert(this.#unread.length > 0, "a response is truncated");
+    }
+  }
+}
+
+/** Adds the escapes that Go's encoding/json uses to make its output safe to embed in HTML and JavaScript. */
+export function escapeHtml(json: string): string {
+  return json.replaceAll(
+    /[<>&\u2028\u2029]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}

@@ -1,0 +1,126 @@
+/**
+ * Splits a request body into JSON objects as it arrives. It only tracks strings and brackets, and enforces the limits
+ * that bound the cost of `JSON.parse`, which validates the syntax.
+ */
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { goQuote } from "../../../lib/go-quote.ts";
+
+/** Maximum nesting depth, the same as Go's. */
+const depthMax = 10_000;
+/**
+ * A parsed value takes far more memory than its text, so an object may contain one value per this many bytes of its size
+ * limit. By default, that allows a transaction of 65,000 puts.
+ */
+const bytesPerValue = 16;
+const bytesPerStep = 16 * 1024;
+
+const quote = 0x22;
+const comma = 0x2c;
+const colon = 0x3a;
+const backslash = 0x5c;
+const openObject = 0x7b;
+const closeObject = 0x7d;
+const openArray = 0x5b;
+const closeArray = 0x5d;
+
+const isSpace = (code: number): boolean => code === 0x20 || code === 0x0a || code === 0x0d || code === 0x09;
+
+/** The text of a JSON object whose brackets are balanced. */
+export interface JsonText {
+  readonly bytes: Uint8Array;
+  /** The number of object members at any depth, including the duplicates that `JSON.parse` discards. */
+  readonly memberCount: number;
+}
+
+export class ValueSplitter {
+  readonly #bytesMax: number;
+  #depth = 0;
+  #isInString = false;
+  #isEscaped = false;
+  #memberCount = 0;
+  #valueCount = 0;
+  /** The bytes of the current object that arrived in earlier chunks. */
+  #buffered: Uint8Array[] = [];
+  #bufferedBytes = 0;
+
+  /** An object longer than `bytesMax` is rejected with ResourceExhausted. */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** The number of buffered bytes of the incomplete object. */
+  get partialBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  /**
+   * Yields the objects that end in `chunk`, and undefined wherever a caller may pause in a large chunk.
+   * @throws EtcdError for invalid or oversized input. The splitter cannot be used afterwards.
+   */
+  *push(chunk: Uint8Array): Generator<JsonText | undefined, void, undefined> {
+    for (let at = 0, pauseAt = bytesPerStep; at < chunk.length; ) {
+      if (at >= pauseAt) {
+        pauseAt = at + bytesPerStep;
+        yield undefined;
+      }
+      const start = at;
+      if (this.#depth === 0 && chunk[at] !== openObject) {
+        if (isSpace(chunk[at++]!)) continue;
+        throw invalidJson(`expected an object, got ${goQuote(String.fromCharCode(chunk[start]!))}`);
+      }
+      at = this.#scan(chunk, start, Math.min(pauseAt, chunk.length));
+      this.#buffer(chunk.subarray(start, at));
+      if (this.#depth === 0) yield this.#take();
+    }
+  }
+
+  /**
+   * Call at the end of the body.
+   * @throws EtcdError InvalidArgument if an object is incomplete.
+   */
+  end(): void {
+    if (this.#depth > 0) throw invalidJson("unexpected EOF");
+  }
+
+  /** Returns the offset after the current object, or `end` if the object continues. */
+  #scan(chunk: Uint8Array, start: number, end: number): number {
+    for (let at = start; at < end; at++) {
+      const code = chunk[at]!;
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (code === quote) this.#isInString = !this.#isInString;
+      else if (this.#isInString) this.#isEscaped = code === backslash;
+      else if (code === colon) this.#memberCount++;
+      else if (code === comma) this.#valueCount++;
+      else if (code === openObject || code === openArray) {
+        this.#valueCount++;
+        if (++this.#depth > depthMax) throw invalidJson("exceeded max depth");
+      } else if ((code === closeObject || code === closeArray) && --this.#depth === 0) return at + 1;
+    }
+    return end;
+  }
+
+  #buffer(bytes: Uint8Array): void {
+    this.#buffered.push(bytes);
+    this.#bufferedBytes += bytes.length;
+    if (this.#bufferedBytes > this.#bytesMax) throw tooLarge(`${this.#bytesMax} bytes`);
+    const valuesMax = Math.ceil(this.#bytesMax / bytesPerValue);
+    if (this.#valueCount > valuesMax) throw tooLarge(`${valuesMax} values`);
+  }
+
+  #take(): JsonText {
+    const bytes = this.#buffered.length === 1 ? this.#buffered[0]! : Buffer.concat(this.#buffered);
+    const text = { bytes, memberCount: this.#memberCount };
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    this.#memberCount = 0;
+    this.#valueCount = 0;
+    return text;
+  }
+}
+
+const tooLarge = (limit: string): EtcdError =>
+  new EtcdError(GrpcCode.resourceExhausted, `a JSON request is larger than ${limit}`);
+
+/** `problem` is truncated, because it may quote a token that is megabytes long. */
+export const invalidJson = (problem: string): EtcdError =>
+  new EtcdError(GrpcCode.invalidArgument, `invalid JSON request: ${problem.slice(0, 1024)}`);

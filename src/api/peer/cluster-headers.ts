@@ -1,0 +1,94 @@
+/** The headers that identify a member and its cluster, and their validation. */
+import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import {
+  etcdVersion,
+  isBefore,
+  type MinorVersion,
+  minClusterVersion,
+  parseVersion,
+} from "../../lib/versions.ts";
+import { formatId } from "../../state/membership/member.ts";
+import type { Exchange } from "./exchange.ts";
+
+export const incompatibleVersion = "incompatible version";
+export const clusterIdMismatch = "cluster ID mismatch";
+/** The error that a member reports when it learns that it was removed. */
+export const memberRemoved = "the member has been permanently removed from the cluster";
+
+/** etcd 2.0 sent no version. */
+const defaultVersion = "2.0.0";
+
+/** Parses a version header; undefined if it is malformed. */
+export const versionIn = (header: string): MinorVersion | undefined => parseVersion(header || defaultVersion);
+
+/** The identity that this member presents to its peers. */
+export interface LocalIdentity {
+  readonly id: MemberId;
+  readonly clusterId: ClusterId;
+  readonly urls: readonly string[];
+}
+
+/** The headers that identify this member in Raft requests. */
+export function identityHeaders(local: LocalIdentity): Record<string, string> {
+  const headers: Record<string, string> = {
+    "X-Server-From": formatId(local.id),
+    "X-Server-Version": etcdVersion,
+    "X-Min-Cluster-Version": minClusterVersion,
+    "X-Etcd-Cluster-ID": formatId(local.clusterId),
+  };
+  if (local.urls.length > 0) headers["X-PeerURLs"] = local.urls.join(",");
+  return headers;
+}
+
+/** Parses a hexadecimal ID; undefined if it is malformed. */
+export function parseId(text: string): bigint | undefined {
+  return /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
+}
+
+/**
+ * Whether the request carries the ID of another cluster. etcd sends its cluster ID only in Raft and hash
+ * requests, so a missing ID is accepted.
+ */
+export function isForOtherCluster(exchange: Exchange, local: LocalIdentity): boolean {
+  const clusterId = exchange.header("x-etcd-cluster-id");
+  return clusterId !== "" && clusterId !== formatId(local.clusterId);
+}
+
+/** Responds with 412 and returns false if the caller's version or cluster ID is incompatible. */
+export function checkCompatible(exchange: Exchange, local: LocalIdentity, logger: Logger): boolean {
+  const serverText = exchange.header("x-server-version");
+  const minText = exchange.header("x-min-cluster-version");
+  const remote = versionIn(serverText);
+  const remoteMin = versionIn(minText);
+  const headers = { "X-Server-Version": etcdVersion, "X-Etcd-Cluster-ID": formatId(local.clusterId) };
+  const fields = {
+    "local-member-id": formatId(local.id),
+    "local-member-cluster-id": formatId(local.clusterId),
+    "local-member-server-version": etcdVersion,
+    "local-member-server-minimum-cluster-version": minClusterVersion,
+    "remote-peer-server-name": exchange.header("x-server-from"),
+    "remote-peer-server-version": serverText,
+    "remote-peer-server-minimum-cluster-version": minText,
+  };
+  const reason =
+    remote === undefined || remoteMin === undefined
+      ? "malformed version"
+      : isBefore(remote, versionIn(minClusterVersion)!)
+        ? `remote version is too low: remote[${fields["remote-peer-server-name"]}]=${serverText}, local=${etcdVersion}`
+        : isBefore(versionIn(etcdVersion)!, remoteMin)
+          ? `local version is too low: remote[${fields["remote-peer-server-name"]}]=${serverText}, local=${etcdVersion}`
+          : undefined;
+  if (reason !== undefined) {
+    logger.warn("failed version compatibility check", { ...fields, error: reason });
+    exchange.sendError(412, incompatibleVersion, headers);
+    return false;
+  }
+  const clusterId = exchange.header("x-etcd-cluster-id");
+  if (clusterId !== formatId(local.clusterId)) {
+    logger.warn("request cluster ID mismatch", { ...fields, "remote-peer-cluster-id": clusterId });
+    exchange.sendError(412, clusterIdMismatch, headers);
+    return false;
+  }
+  return true;
+}

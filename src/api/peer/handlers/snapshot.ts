@@ -1,0 +1,145 @@
+/** POST /raft/snapshot: a MsgSnap followed by the database file, which is imported as it arrives. */
+
+import { MessageType } from "../../../codec/raftpb/message.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import { receiveDatabase } from "../../../storage/bbolt/receive-database.ts";
+import { checkCompatible } from "../cluster-headers.ts";
+import type { Exchange } from "../exchange.ts";
+import { PeerFrameError } from "../frames/frame.ts";
+import type { PeerTransport } from "../peer-transport.ts";
+import { SnapshotBody } from "../snapshot/snapshot-body.ts";
+import { storeBytesHeader } from "../snapshot/snapshot-uploader.ts";
+import { checkParties, rememberSender, senderOf } from "./sender.ts";
+
+class MessageTypeError extends PeerFrameError {}
+
+/** etcd sends the next snapshot as soon as one is rejected, so its rejection is delayed. */
+const etcdBackoffMs = 5_000;
+
+class NoSpaceError extends Error {}
+
+/** Receives one snapshot at a time. A new one aborts its predecessor, whose sender is gone or no longer the leader. */
+export class SnapshotHandler {
+  readonly #transport: PeerTransport;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  #latest: { readonly exchange: Exchange; readonly done: Promise<void> } | undefined;
+
+  constructor(transport: PeerTransport, clock: Clock, logger: Logger) {
+    this.#transport = transport;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  async handle(exchange: Exchange): Promise<void> {
+    const { local } = this.#transport;
+    const { failures } = this.#transport.seriesOf(senderOf(exchange)).snapshotReceive;
+    if (!exchange.allows("POST") || !checkCompatible(exchange, local, this.#logger)) {
+      failures.inc();
+      return;
+    }
+    rememberSender(this.#transport, exchange);
+    const previous = this.#latest;
+    previous?.exchange.destroy();
+    const latest = {
+      exchange,
+      done: Promise.allSettled([previous?.done]).then(() => this.#admit(exchange)),
+    };
+    this.#latest = latest;
+    try {
+      await latest.done;
+    } catch (error) {
+      if (!(error instanceof NoSpaceError)) throw error;
+      failures.inc();
+      if (exchange.header(storeBytesHeader.toLowerCase()) === "")
+        await new Promise<void>((resolve) => this.#clock.after(etcdBackoffMs, resolve));
+      exchange.sendError(507, error.message);
+    } finally {
+      if (this.#latest === latest) this.#latest = undefined;
+    }
+  }
+
+  async #requireSpace(bytes: number): Promise<void> {
+    const space = this.#transport.snapshotSpace;
+    if (space !== undefined && !(await space.admit(bytes))) throw new NoSpaceError(space.problem);
+  }
+
+  /** etclite's sender waits with the body until it is read, so a rejection at this point costs no transfer. */
+  async #admit(exchange: Exchange): Promise<void> {
+    const storeBytes = Number(/^\d{1,15}$/.exec(exchange.header(storeBytesHeader.toLowerCase()))?.[0] ?? 0);
+    if (storeBytes > 0) await this.#requireSpace(storeBytes);
+    await this.#receive(exchange, storeBytes);
+  }
+
+  async #receive(exchange: Exchange, storeBytes: number): Promise<void> {
+    const transport = this.#transport;
+    const { local, limits } = transport;
+    const startedMs = this.#clock.monotonicMs();
+    const sender = senderOf(exchange);
+    const series = transport.seriesOf(sender);
+    const headers = { "X-Etcd-Cluster-ID": formatId(local.clusterId) };
+    const fields: Record<string, string | number> = {
+      "local-member-id": formatId(local.id),
+      "remote-snapshot-sender-id": sender === undefined ? "" : formatId(sender),
+    };
+    const fail = (status: number, text: string, responseText: string, error: Error): void => {
+      this.#logger.warn(text, { ...fields, error: error.message });
+      series.snapshotReceive.failures.inc();
+      exchange.sendError(status, responseText, headers);
+    };
+    const body = new SnapshotBody(exchange, limits, ({ from }) => transport.reportReceiving(from));
+    let message: Awaited<ReturnType<SnapshotBody["message"]>>;
+    try {
+      message = await body.message();
+      if (message.type !== MessageType.snap) throw new MessageTypeError("wrong raft message type");
+    } catch (error) {
+      series.receivedFailures.inc();
+      const reason = (error as Error).message;
+      const isType = error instanceof MessageTypeError;
+      const text = isType ? "unexpected Raft message type" : "failed to decode Raft message";
+      fail(400, text, isType ? reason : `failed to decode raft message (${reason})`, error as Error);
+      return;
+    }
+    if (!checkParties(transport, exchange, message, this.#logger)) {
+      series.snapshotReceive.failures.inc();
+      return;
+    }
+    fields["incoming-snapshot-index"] = message.snapshot!.metadata.index;
+    this.#logger.info("receiving database snapshot", fields);
+    series.snapshotReceive.inflight.inc();
+    let isReceived = false;
+    const chunks = body.chunks((bytes) => {
+      isReceived = true;
+      series.receivedBytes.inc(bytes);
+      fields["incoming-snapshot-size-bytes"] = bytes;
+      fields["incoming-snapshot-size"] = humanBytes(bytes);
+      this.#logger.info("received and saved database snapshot", fields);
+    });
+    const createFile = async (fileBytes: number) => {
+      await this.#requireSpace(fileBytes + storeBytes);
+      return transport.snapshots.create(message.snapshot!.metadata.index);
+    };
+    try {
+      await receiveDatabase(chunks, { clock: this.#clock, createFile }, (open) =>
+        transport.deliverSnapshot({ message, open }),
+      );
+    } catch (error) {
+      if (error instanceof NoSpaceError) throw error;
+      transport.snapshotSpace?.failed(error);
+      const [text, prefix] = isReceived
+        ? ["failed to process Raft message", "failed to process raft message"]
+        : ["failed to save incoming database snapshot", "failed to save KV snapshot"];
+      fail(500, text, `${prefix} (${(error as Error).message})`, error as Error);
+      return;
+    } finally {
+      series.snapshotReceive.inflight.inc(-1);
+    }
+    // Respond only now: the sender takes 204 to mean that Raft has accepted the snapshot.
+    exchange.respond(204, headers);
+    series.snapshotReceive.success.inc();
+    series.snapshotReceive.seconds.observe((this.#clock.monotonicMs() - startedMs) / 1000);
+  }
+}

@@ -1,0 +1,47 @@
+/** The requests of a member that has not joined its cluster yet. */
+import type { Clock } from "../../../lib/clock.ts";
+import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import type { HostNames } from "../../../lib/host-names.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import type { AutoClient } from "../../../replication/raft/auto/protocol.ts";
+import type { ClusterFinder } from "../../../replication/raft/join-cluster.ts";
+import { HttpClient } from "../../../transport/http1/client.ts";
+import type { Redirect, TlsSource } from "../../../transport/http1/dial.ts";
+import { defaultHttp1Limits } from "../../../transport/http1/limits.ts";
+import { fetchCluster, type RequestOptions } from "./cluster.ts";
+import { fetchStatus, requestJoin } from "./join.ts";
+import { fetchVersions } from "./versions.ts";
+
+export interface ClusterFinderOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly names: HostNames;
+  readonly dialTimeoutMs: number;
+  readonly tls?: TlsSource | undefined;
+  /** Source address for outgoing connections; chosen by the OS if unset. */
+  readonly localAddress?: string | undefined;
+  readonly redirect?: Redirect | undefined;
+}
+
+/**
+ * Creates the client that a member uses before it has joined. Each call opens and closes its own connections.
+ */
+export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
+  const { names } = options;
+  const logger = options.logger.at("peer");
+  const call = async <T>(timeoutMs: number, send: (context: RequestOptions) => Promise<T>): Promise<T> => {
+    const client = new HttpClient({ ...options, limits: defaultHttp1Limits });
+    try {
+      return await send({ client, logger, timeoutMs });
+    } finally {
+      client.close();
+    }
+  };
+  return {
+    cluster: (peerUrls, timeoutMs) => call(timeoutMs, (context) => fetchCluster(peerUrls, context)),
+    versions: (member, timeoutMs) => call(timeoutMs, (context) => fetchVersions(member, context)),
+    status: (urls, caller, timeoutMs) => call(timeoutMs, (context) => fetchStatus(urls, caller, context)),
+    join: (urls, request, timeoutMs) => call(timeoutMs, (context) => requestJoin(urls, request, context)),
+    difference: (a, b) => names.difference(a.map(parseEtcdUrl), b.map(parseEtcdUrl)),
+  };
+}

@@ -1,0 +1,28 @@
+/** Tries a member's peer URLs in order, because it may be reachable at only one of them. */
+import { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import type { ClientResponse } from "../../../transport/http1/messages.ts";
+import { textOf } from "./cluster.ts";
+
+/**
+ * Calls `send` with each URL in order and returns the first result.
+ * @throws EtcdError immediately if `send` throws one, because that is the member's own response. If all URLs
+ *   fail, throws the last error.
+ */
+export async function atFirstUrl<T>(urls: readonly string[], send: (url: string) => Promise<T>): Promise<T> {
+  let failure: unknown;
+  for (const url of urls) {
+    try {
+      return await send(url);
+    } catch (error) {
+      if (error instanceof EtcdError) throw error;
+      failure = error;
+    }
+  }
+  throw failure ?? new Error("member has no peer URL");
+}
+
+/** Returns the body of a response with status 200. Throws the text of any other response. */
+export function bodyOf(response: ClientResponse): Uint8Array {
+  if (response.status !== 200) throw new Error(textOf(response).trim() || `status ${response.status}`);
+  return response.body;
+}

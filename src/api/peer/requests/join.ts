@@ -1,0 +1,70 @@
+/** The client side of `--initial-cluster-state auto`. */
+import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import type { MemberId } from "../../../lib/ids.ts";
+import {
+  AutoUnsupportedError,
+  type BootstrapStatus,
+  type JoinOrigin,
+  type JoinRequest,
+  type JoinResponse,
+} from "../../../replication/raft/auto/protocol.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import type { ClientRequest } from "../../../transport/http1/messages.ts";
+import {
+  decodeJoinResponse,
+  decodeStatus,
+  encodeJoinRequest,
+  joinHerePath,
+  joinPath,
+  protobufType,
+  statusPath,
+} from "../join-messages.ts";
+import type { RequestOptions } from "./cluster.ts";
+import { atFirstUrl, bodyOf } from "./first-url.ts";
+
+const responseBytesMax = 4 * 1024 * 1024;
+
+/**
+ * Fetches a member's bootstrap status from the first of `urls` that responds.
+ * @throws AutoUnsupportedError on HTTP 404; another error if no URL responds or the response is invalid.
+ */
+export async function fetchStatus(
+  urls: readonly string[],
+  caller: MemberId,
+  options: RequestOptions,
+): Promise<BootstrapStatus> {
+  return decodeStatus(
+    await send(urls, { method: "GET", path: statusPath + formatId(caller), headers: {} }, options),
+  );
+}
+
+/**
+ * Requests that a member be added to the cluster. Rejects like `fetchStatus`.
+ * @param forwarded The original sender, if a follower is forwarding the request to the leader.
+ */
+export async function requestJoin(
+  urls: readonly string[],
+  request: JoinRequest,
+  options: RequestOptions,
+  forwarded?: JoinOrigin,
+): Promise<JoinResponse> {
+  const headers = {
+    "Content-Type": protobufType,
+    ...(forwarded && { "X-Forwarded-For": forwarded.address }),
+  };
+  const path = forwarded ? joinHerePath : joinPath;
+  const post = { method: "POST", path, headers, body: encodeJoinRequest(request), isOnce: true };
+  return decodeJoinResponse(await send(urls, post, options));
+}
+
+/** Returns the response body from the first URL that responds. */
+async function send(
+  urls: readonly string[],
+  request: ClientRequest,
+  { client, timeoutMs }: RequestOptions,
+): Promise<Uint8Array> {
+  const limits = { timeoutMs, maxBodyBytes: responseBytesMax };
+  const response = await atFirstUrl(urls, (url) => client.request(parseEtcdUrl(url), request, limits));
+  if (response.status === 404) throw new AutoUnsupportedError();
+  return bodyOf(response);
+}

@@ -1,0 +1,36 @@
+/** GET /etclite/report: fetches a peer's status report. */
+
+import { fromBinary } from "../../../codec/messages.ts";
+import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import { noMember } from "../../../lib/ids.ts";
+import type { MemberReport } from "../../../server/members/member-report.ts";
+import type { Member } from "../../../state/membership/member.ts";
+import { reportPath } from "../handlers/explore.ts";
+import type { RequestOptions } from "./cluster.ts";
+import { atFirstUrl, bodyOf } from "./first-url.ts";
+import { fetchVersions } from "./versions.ts";
+
+const responseBytesMax = 64 * 1024;
+
+/** Short, because a user is waiting. */
+const timeoutMs = 2_000;
+
+/**
+ * Fetches a member's report. etcd lacks this endpoint, so the report of an etcd member contains only its
+ * version. Rejects if the member does not respond. With the ID `noMember`, any member at its URLs may.
+ */
+export async function fetchReport(member: Member, options: RequestOptions): Promise<MemberReport> {
+  const request = { method: "GET", path: reportPath, headers: {} };
+  const wait = { timeoutMs, maxBodyBytes: responseBytesMax };
+  return atFirstUrl(member.peerUrls, async (url) => {
+    const response = await options.client.request(parseEtcdUrl(url), request, wait);
+    if (response.status === 404) {
+      const { server: version } = await fetchVersions(member, { ...options, timeoutMs });
+      return { status: { version }, problem: "" };
+    }
+    const { status, problem, metrics, etcliteVersion } = fromBinary("MemberState", bodyOf(response));
+    if (status === undefined || (member.id !== noMember && status.header?.memberId !== member.id))
+      throw new Error(`a different member responded at ${url}`);
+    return { status, problem, metrics, etcliteVersion };
+  });
+}

@@ -1,0 +1,99 @@
+/** Routes requests on the peer port. */
+
+import { stackOf } from "../../lib/caught.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
+import { clusterIdMismatch, isForOtherCluster, type LocalIdentity } from "./cluster-headers.ts";
+import type { Exchange } from "./exchange.ts";
+import {
+  downgradeEnabledPath,
+  handleDowngradeEnabled,
+  handleMembers,
+  handleProbing,
+  handleVersion,
+} from "./handlers/cluster.ts";
+import { auditLinesPath, handleAuditLines, handleReport, reportPath } from "./handlers/explore.ts";
+import { handleHashKv, hashKvPath } from "./handlers/hash-kv.ts";
+import { handleJoin, handleStatus } from "./handlers/join.ts";
+import { handleLeases, leaseBatchPath, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
+import { handlePipeline } from "./handlers/pipeline.ts";
+import { handlePromote, promotePath } from "./handlers/promote.ts";
+import { SnapshotHandler } from "./handlers/snapshot.ts";
+import { handleStream, streamPrefix } from "./handlers/stream.ts";
+import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
+import type { LocalMember } from "./local-member.ts";
+import { handleMaintenance, maintenancePath } from "./maintenance.ts";
+import type { PeerTransport } from "./peer-transport.ts";
+import { pipelinePath } from "./pipeline.ts";
+import { probingPath } from "./prober.ts";
+import { snapshotPath } from "./snapshot/snapshot-uploader.ts";
+
+export interface PeerRoutesOptions {
+  readonly transport: PeerTransport;
+  readonly member: LocalMember;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Undefined without `--backup-to`. */
+  readonly backupCheckpoint?: (() => string) | undefined;
+}
+
+export type PeerRoutes = (exchange: Exchange) => void;
+
+const leaseRequestBytesMax = 64;
+
+/**
+ * Whether a request names this cluster, or is a request for one lease, with which etcd sends no cluster ID. This only keeps strangers out
+ * of the members' budget. Peer certificates are what authenticates a member.
+ */
+export const isFromMember = (exchange: Exchange, { clusterId }: LocalIdentity): boolean =>
+  exchange.header("x-etcd-cluster-id") === formatId(clusterId) ||
+  (exchange.path.startsWith(leasesPath) &&
+    exchange.header("transfer-encoding") === "" &&
+    Number(exchange.header("content-length")) <= leaseRequestBytesMax);
+
+/**
+ * Creates the request router. Every request eventually gets a response. A handler error is a bug: it is
+ * logged, and the response is 500.
+ */
+export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
+  const { transport, member, clock, backupCheckpoint } = options;
+  const logger = options.logger.at("peer");
+  const { local, limits } = transport;
+  const snapshots = new SnapshotHandler(transport, clock, logger);
+  const route = (exchange: Exchange): void | Promise<void> => {
+    const { path } = exchange;
+    if (transport.isStopped) return exchange.destroy();
+    if (path === pipelinePath) return handlePipeline(transport, exchange, logger);
+    if (path.startsWith(streamPrefix)) return handleStream(transport, exchange, logger);
+    if (path === snapshotPath) return snapshots.handle(exchange);
+    if (path === probingPath) return handleProbing(exchange, clock);
+    if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger });
+    if (isForOtherCluster(exchange, local)) return exchange.sendError(412, clusterIdMismatch);
+    if (path === "/members") return handleMembers(exchange, local, member);
+    if (path === "/version") return handleVersion(exchange, member);
+    if (path === leasesPath || path === leasesInternalPath || path === leaseBatchPath) {
+      return handleLeases(exchange, { member, clock, limits });
+    }
+    if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
+    if (path === auditLinesPath) return handleAuditLines(exchange, member);
+    if (path.startsWith(maintenancePath)) return handleMaintenance(exchange, local, member);
+    if (path === reportPath) return handleReport(exchange, member);
+    if (path === backupCheckpointPath) return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
+    if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);
+    if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member.log);
+    if (path === downgradeEnabledPath) return handleDowngradeEnabled(exchange, local, member);
+    return exchange.sendError(404, "404 page not found");
+  };
+  return (exchange) => {
+    const handled = route(exchange);
+    handled?.catch((error: unknown) => {
+      logger.error("peer request handler failed", {
+        path: exchange.path,
+        error: stackOf(error),
+      });
+      exchange.sendError(500, "Internal Server Error");
+    });
+  };
+}

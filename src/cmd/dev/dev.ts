@@ -1,0 +1,79 @@
+/** `etclite dev`: runs a local development cluster until Ctrl+C. */
+import { EtcdCluster } from "../../embed/cluster/cluster.ts";
+import type { EtcdClusterOptions } from "../../embed/cluster/options.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import type { CommandCall } from "../flags/command.ts";
+import { untilStopped } from "../until-stopped.ts";
+import { advertise } from "./control-client.ts";
+import { openControlServer } from "./control-server.ts";
+import { exportCommands, unknownControl } from "./controls.ts";
+import { clusterOptions, describeError } from "./settings.ts";
+import { readCommands } from "./terminal.ts";
+
+/**
+ * Delay before a hint about slow startup is printed. Persistent members can wait indefinitely if most of
+ * their data directories were removed.
+ */
+const startupHintDelayMs = 10_000;
+
+export async function runDev({ flags, args, output }: CommandCall): Promise<number> {
+  const fail = (message: string): number => {
+    output.err(`etclite dev: ${message}\n`);
+    return 1;
+  };
+  if (args.length > 0)
+    return fail(`${unknownControl(args[0])} (Ctrl+C stops the cluster; etclite run runs other commands)`);
+  const stop = untilStopped(silentLogger);
+  const onFatal = (error: Error) => {
+    fail(`a member failed: ${error.message}`);
+    stop.fatal(error);
+  };
+  const { signal } = stop;
+  let cluster: EtcdCluster | undefined;
+  let withdraw: (() => void) | undefined;
+  const control = await openControlServer(() => cluster);
+  const hintTimer = setTimeout(() => {
+    output.err(
+      "The members are still waiting for each other. Use --log-level info to see which are missing.\n",
+    );
+  }, startupHintDelayMs);
+  try {
+    const command = { hasFaults: true, prefersDefaultPorts: true, controlUrl: control.url };
+    const options = clusterOptions(flags, output.err, command);
+    cluster = await EtcdCluster.start({ ...options, onFatal, signal });
+    clearTimeout(hintTimer);
+    withdraw = advertise(cluster.endpoints[0]!, control.url);
+    output.out(banner(cluster, options, control.url));
+    readCommands(cluster, output);
+    return await stop.requested;
+  } catch (error) {
+    if (signal.aborted) return await stop.requested;
+    return fail(describeError(error));
+  } finally {
+    clearTimeout(hintTimer);
+    withdraw?.();
+    await control.close();
+    await cluster?.close();
+  }
+}
+
+function banner(cluster: EtcdCluster, { dataDir, seed }: EtcdClusterOptions, controlUrl: string): string {
+  const { endpoints } = cluster;
+  const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
+  const storage =
+    dataDir === undefined ? "Data is kept in memory and lost on exit" : `Data is stored in ${dataDir}`;
+  const skipped =
+    seed !== undefined && !cluster.isSeeded
+      ? ` The cluster already has data, so ${seed} was not written.`
+      : "";
+  const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
+  return `etclite is running with ${members}. ${storage}.${skipped}
+
+${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
+Console:  ${endpoints[0]}/console
+Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}
+Faults:   ${controlUrl}/console
+          Type "kill m1", "restore" or "help" here, or run "etclite dev kill m1" in another terminal.
+Stop:     Ctrl+C
+`;
+}

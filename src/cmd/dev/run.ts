@@ -1,0 +1,52 @@
+/** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
+
+import { EtcdCluster } from "../../embed/cluster/cluster.ts";
+import type { CommandCall } from "../flags/command.ts";
+import { clusterOptions, describeError } from "./settings.ts";
+import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
+
+/**
+ * Exit status when etclite fails rather than the command. `env`, `timeout` and `docker run` use the same
+ * value.
+ */
+const internalFailureStatus = 125;
+
+/** Inherited values of these variables describe another cluster, and would keep the command from connecting. */
+const clientVariable =
+  /^ETCD(CTL)?_(CACERT|CERT|KEY|USER|USERNAME|PASSWORD|ROOT_PASSWORD)$|^ETCDCTL_DISCOVERY_SRV$/;
+
+export async function runWithServer({ flags, args, output }: CommandCall): Promise<number> {
+  const fail = (message: string, status: number): number => {
+    output.err(`etclite run: ${message}\n`);
+    return status;
+  };
+  if (args.length === 0)
+    return fail("missing command; usage: etclite run -- COMMAND [ARGUMENT...]", internalFailureStatus);
+  const signals = new SignalRelay();
+  let isBroken = false;
+  const onFatal = (error: Error) => {
+    isBroken = true;
+    fail(`the server failed: ${error.message}`, internalFailureStatus);
+  };
+  let cluster: EtcdCluster;
+  try {
+    cluster = await EtcdCluster.start({
+      ...clusterOptions(flags, output.err, { hasFaults: false }),
+      onFatal,
+    });
+  } catch (error) {
+    return fail(describeError(error), internalFailureStatus);
+  }
+  try {
+    if (signals.early) return statusOfSignal(signals.early);
+    const inherited = Object.entries(process.env).filter(([name]) => !clientVariable.test(name));
+    const env = { ...Object.fromEntries(inherited), ...cluster.env };
+    const status = await spawnCommand(args, env, signals);
+    return isBroken && status === 0 ? internalFailureStatus : status;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return fail(error.message, error.exitStatus);
+  } finally {
+    await cluster.close();
+  }
+}

@@ -1,0 +1,160 @@
+/** The flags of `etclite run` and `etclite dev`. */
+import { resolve } from "node:path";
+import { adviceOn, readCommandLine } from "../../config/command-line.ts";
+import { ConfigError, entries } from "../../config/config.ts";
+import type { SettingsInput } from "../../config/from-object.ts";
+import { UsageError } from "../../config/go-flags.ts";
+import {
+  type ClusterUser,
+  type CommandOptions,
+  type EtcdClusterOptions,
+  type Grant,
+  localMembersMax,
+} from "../../embed/cluster/options.ts";
+import { createLogger, logLevels, parseLogLevel } from "../../lib/logger.ts";
+import { localZone, preciseWallMs } from "../../lib/runtime/wall-clock.ts";
+import { type Flag, FlagError, type FlagValues } from "../flags/flags.ts";
+
+const repeatable = { kind: "strings", default: [], keepsCommas: true } as const;
+
+const ownFlags: readonly Flag[] = [
+  {
+    name: "members",
+    kind: "int",
+    default: 1n,
+    usage: `number of cluster members (at most ${localMembersMax})`,
+  },
+  {
+    name: "port",
+    kind: "int",
+    default: 0n,
+    usage: "client port of the first member; the others use the following ports (0: free ports)",
+  },
+  {
+    name: "tls",
+    kind: "bool",
+    default: false,
+    usage: "serve clients over TLS with generated certificates; add --client-cert-auth for mutual TLS",
+  },
+  {
+    name: "user",
+    ...repeatable,
+    isSecret: true,
+    usage: "create a user and enable authentication, as NAME:PASSWORD (repeatable)",
+  },
+  {
+    name: "grant",
+    ...repeatable,
+    usage: "limit a user to key prefixes, as NAME:read|write|readwrite:PREFIX (repeatable)",
+  },
+  {
+    name: "seed",
+    kind: "string",
+    default: "",
+    usage: "write the keys in this YAML or JSON file, which has the format of the console's export",
+  },
+  {
+    name: "data-dir",
+    kind: "string",
+    default: "",
+    usage: "persist data in this directory; a later run can increase --members",
+  },
+  {
+    name: "log-level",
+    kind: "string",
+    default: "error",
+    usage: "minimum level of server log messages to print, such as info",
+    choices: logLevels,
+  },
+];
+
+/** The server's own parser validates the values of these flags. */
+const serverFlags: readonly Flag[] = entries
+  .filter(([, { flag }]) => !ownFlags.some(({ name }) => name === flag))
+  .map(([, { flag: name, kind, help: usage }]) => ({
+    name,
+    usage,
+    isHidden: true,
+    ...(kind.type === "bool" ? { kind: "bool", default: false } : repeatable),
+  }));
+
+export const localFlags: readonly Flag[] = [...ownFlags, ...serverFlags];
+
+/**
+ * Translates the flags into the options of a cluster whose logger passes each line to `write`.
+ * @throws ConfigError or UsageError if a flag value is invalid.
+ */
+export function clusterOptions(
+  flags: FlagValues,
+  write: (line: string) => void,
+  command: Omit<CommandOptions, "logger">,
+): EtcdClusterOptions {
+  const level = parseLogLevel(flags.string("log-level"));
+  if (level === undefined) {
+    const known = logLevels.join(", ");
+    throw new ConfigError(
+      `--log-level is ${JSON.stringify(flags.string("log-level"))}, but must be one of ${known}`,
+    );
+  }
+  const settings = serverSettings(flags);
+  const logger = createLogger({
+    sink: { write: (line: string) => write(line) },
+    wallMs: preciseWallMs,
+    zone: localZone,
+    level,
+    format: settings.logFormat === "json" ? "json" : "console",
+    caller: "server",
+  });
+  return {
+    ...settings,
+    members: Number(flags.int("members")),
+    port: flags.isGiven("port") ? Number(flags.int("port")) : undefined,
+    dataDir: flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined,
+    tls: flags.bool("tls"),
+    users: parseUsers(flags.strings("user"), flags.strings("grant")),
+    seed: flags.isGiven("seed") ? flags.string("seed") : undefined,
+    command: { ...command, logger },
+  };
+}
+
+function serverSettings(flags: FlagValues): Omit<SettingsInput, "logLevel"> {
+  const args = serverFlags
+    .filter(({ name }) => flags.isGiven(name))
+    .flatMap(({ name, kind }) =>
+      (kind === "bool" ? [flags.text(name)] : flags.strings(name)).map((value) => `--${name}=${value}`),
+    );
+  try {
+    return Object.fromEntries(readCommandLine(args).values);
+  } catch (error) {
+    const advice = error instanceof UsageError && adviceOn(error, args);
+    throw advice ? new ConfigError(`${error.message}; ${advice}`) : error;
+  }
+}
+
+function parseUsers(users: readonly string[], grants: readonly string[]): ClusterUser[] {
+  const parsed = users.map((text) => {
+    const [, name, password] = /^([^:]+):(.+)$/s.exec(text) ?? [];
+    // The value is not repeated, because it may be a password.
+    if (!name || !password) throw new ConfigError("--user must have the form NAME:PASSWORD");
+    return { name, password, grants: undefined as Grant[] | undefined };
+  });
+  for (const text of grants) {
+    const [, name, access, prefix = ""] = /^([^:]+):(read|write|readwrite):(.*)$/s.exec(text) ?? [];
+    const invalid = (expected: string) =>
+      new ConfigError(`--grant is ${JSON.stringify(text)}, but must ${expected}`);
+    if (!name) throw invalid("have the form NAME:read|write|readwrite:PREFIX");
+    const user = parsed.find((each) => each.name === name);
+    if (!user) throw invalid("name a user that --user creates");
+    user.grants = [...(user.grants ?? []), { access: access as Grant["access"], prefix }];
+  }
+  return parsed;
+}
+
+/** Returns the message of a configuration or system error, and the stack trace of any other error. */
+export const describeError = (error: unknown): string =>
+  error instanceof ConfigError ||
+  error instanceof FlagError ||
+  error instanceof UsageError ||
+  (error as { code?: string }).code !== undefined
+    ? (error as Error).message
+    : String((error as Error).stack ?? error);

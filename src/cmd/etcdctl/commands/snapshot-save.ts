@@ -1,0 +1,125 @@
+/** `snapshot save`: downloads one member's database to a file, atomically. */
+import { createHash } from "node:crypto";
+import { open, rename, rm } from "node:fs/promises";
+import type { Client } from "../../../client/client.ts";
+import { ClientError } from "../../../client/client-error.ts";
+import { snapshot } from "../../../client/methods/maintenance.ts";
+import { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import { goStatusText } from "../../../codec/errors/table.ts";
+import { formatGoDuration } from "../../../lib/go-duration.ts";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import { progressBar } from "../../../lib/progress-bar.ts";
+import type { CtlCall } from "../call.ts";
+import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
+import { loggerTo } from "../log-line.ts";
+
+/** A snapshot's size is a multiple of the sector size, plus a trailing SHA-256. */
+const sectorBytes = 512;
+const hashBytes = 32;
+
+export async function snapshotSave(call: CtlCall): Promise<undefined> {
+  const [path] = call.args;
+  if (path === undefined || call.args.length !== 1) {
+    return badArguments("snapshot save expects one argument <filename>");
+  }
+  const options = await call.clientOptions();
+  if (options.endpoints.length !== 1) {
+    throw new Exit(
+      ExitCode.interrupted,
+      `snapshot must be requested to one selected node, not multiple [${options.endpoints.join(" ")}]`,
+    );
+  }
+  call.loggerName = "client";
+  const client = await call.connect(options, ExitCode.interrupted);
+  const version = await orExit(save(call, client, options.endpoints[0]!, path), ExitCode.interrupted);
+  client.close();
+  call.io.out(`Snapshot saved at ${path}\n`);
+  if (version !== "") call.io.out(`Server version ${version}\n`);
+}
+
+/** Returns the server's version, which is empty for servers before 3.6. */
+async function save(call: CtlCall, client: Client, endpoint: string, path: string): Promise<string> {
+  const logger = loggerTo(call.io);
+  const part = `${path}.part`;
+  const started = performance.now();
+  const file = await open(part, "w", 0o600).catch((error: Error) => {
+    throw new Error(`could not open ${part} (${goText(part, error)})`);
+  });
+  try {
+    logger.info("created temporary db file", { path: part });
+    const { size, version } = await receive(call, client, file, () =>
+      logger.info("fetching snapshot", { endpoint }),
+    );
+    await file.sync();
+    await file.close();
+    const took = formatGoDuration(performance.now() - started);
+    logger.info("fetched snapshot", { endpoint, size: humanBytes(size), took, "etcd-version": version });
+    await rename(part, path);
+    logger.info("saved", { path });
+    return version;
+  } finally {
+    await file.close().catch(() => {});
+    await rm(part, { force: true });
+  }
+}
+
+interface Sink {
+  write(bytes: Uint8Array): Promise<unknown>;
+}
+
+async function receive(
+  call: CtlCall,
+  client: Client,
+  file: Sink,
+  onFirst: () => void,
+): Promise<{ size: number; version: string }> {
+  // There is no timeout unless one is given explicitly, because downloading a large database can take a long
+  // time.
+  const limit = call.flags.isGiven("command-timeout") ? call.timeout : {};
+  const bar = progressBar(call.io, "snapshot");
+  const hash = createHash("sha256");
+  /** The trailing bytes received so far, which may turn out to be the checksum. */
+  let tail: Uint8Array = new Uint8Array(0);
+  let size = 0;
+  let version = "";
+  const stream = await client.serverStream(snapshot, {}, limit);
+  const logger = loggerTo(call.io).named("client");
+  logger.info("opened snapshot stream; downloading");
+  try {
+    for await (const { blob, remaining_bytes, version: reportedVersion } of stream) {
+      if (size === 0) onFirst();
+      await file.write(blob);
+      size += blob.length;
+      version = reportedVersion || version;
+      const known = Buffer.concat([tail, blob]);
+      hash.update(known.subarray(0, Math.max(0, known.length - hashBytes)));
+      tail = known.subarray(Math.max(0, known.length - hashBytes));
+      bar.at(size, size + Number(remaining_bytes));
+    }
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    const text = goStatusText(new EtcdError(error.code, error.text));
+    logger.warn("failed to receive from snapshot stream; closing", { error: text });
+    // Like etcdctl, report an error before the first byte in gRPC's format and wrap later errors.
+    throw new Error(size === 0 ? text : `could not write snapshot: ${error.message}`);
+  }
+  logger.info("completed snapshot read; closing");
+  bar.end();
+  if (size % sectorBytes !== hashBytes) throw new Error(`sha256 checksum not found [bytes: ${size}]`);
+  const found = hash.digest();
+  if (Buffer.compare(found, tail) !== 0) {
+    throw new Error(`expected sha256 [${tail.join(" ")}], got [${found.join(" ")}]`);
+  }
+  return { size, version };
+}
+
+function goText(path: string, error: Error): string {
+  const messages: Readonly<Record<string, string>> = {
+    ENOENT: "no such file or directory",
+    EACCES: "permission denied",
+    EISDIR: "is a directory",
+    ENOTDIR: "not a directory",
+  };
+  const text = messages[(error as { code?: string }).code ?? ""];
+  return text === undefined ? error.message : `open ${path}: ${text}`;
+}

@@ -1,0 +1,108 @@
+/** The configuration file, which holds named sets of flags (contexts) and the name of the current one. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Flag, FlagValues } from "../flags/flags.ts";
+import { configVariable } from "./environment.ts";
+import { badArguments } from "./exit.ts";
+import type { CtlIo } from "./io.ts";
+
+export interface ContextFile {
+  readonly path: string;
+  readonly current: string | undefined;
+  /** Maps context name to flag name to value. */
+  readonly contexts: ReadonlyMap<string, ReadonlyMap<string, string>>;
+}
+
+/**
+ * For each flag, the other flags that override it: a context's value is ignored if one of them was given.
+ * This avoids mixing two sets of credentials or two clusters.
+ */
+const replacedBy: Readonly<Record<string, readonly string[]>> = {
+  "auth-jwt-token": ["user"],
+  "discovery-srv": ["endpoints"],
+  password: ["user", "auth-jwt-token"],
+  user: ["auth-jwt-token"],
+};
+
+/** Returns the file's path, whether or not it exists, or undefined if there is no home directory. */
+export function contextPath({ env }: CtlIo): string | undefined {
+  const named = env[configVariable];
+  if (named) return named;
+  const dir = env["XDG_CONFIG_HOME"] || (env["HOME"] && join(env["HOME"], ".config"));
+  return dir ? join(dir, "etclite", "ctl.yaml") : undefined;
+}
+
+/** Sets the flags that neither the command line nor an environment variable has set. */
+export async function applyContext(flags: FlagValues, known: readonly Flag[], io: CtlIo): Promise<void> {
+  const requested = flags.string("context");
+  const path = contextPath(io);
+  if (path === undefined || !existsSync(path)) {
+    if (path !== undefined && io.env[configVariable])
+      badArguments(`${configVariable}: file not found: ${path}`);
+    if (requested !== "")
+      badArguments(`unknown context ${requested}: context file not found: ${path ?? "no home directory"}`);
+    return;
+  }
+  const file = await readContexts(path);
+  const name = requested === "" ? file.current : requested;
+  if (name === undefined) return;
+  const settings = file.contexts.get(name);
+  if (settings === undefined) {
+    badArguments(`unknown context ${name} in ${path}; available: ${[...file.contexts.keys()].join(", ")}`);
+    return;
+  }
+  const isLeftOut = (flagName: string): boolean =>
+    [flagName, ...(replacedBy[flagName] ?? [])].some((given) => flags.isGiven(given));
+  // Compute this first, because flags set by the loop below also count as given.
+  const leftOut = new Set([...settings.keys()].filter(isLeftOut));
+  for (const [flagName, value] of settings) {
+    const flag = known.find((one) => one.name === flagName && one.name !== "context");
+    if (flag === undefined) badArguments(`context ${name} in ${path}: unknown flag --${flagName}`);
+    else if (!leftOut.has(flagName)) {
+      const isOnlyName = flagName === "user" && flags.isGiven("password");
+      setFrom(flags, flag, isOnlyName ? value.replace(/:.*/s, "") : value, `context ${name} in ${path}`);
+    }
+  }
+}
+
+function setFrom(flags: FlagValues, flag: Flag, value: string, where: string): void {
+  try {
+    flags.set(flag, value);
+  } catch (error) {
+    badArguments(`${where}: ${(error as Error).message}`);
+  }
+}
+
+/**
+ * Reads and parses the context file.
+ * @throws Exit if the file cannot be read or is malformed.
+ */
+export async function readContexts(path: string): Promise<ContextFile> {
+  const { parse } = await import("yaml");
+  let root: unknown;
+  try {
+    root = parse(readFileSync(path, "utf8"));
+  } catch (error) {
+    return badArguments(`${path}: ${(error as Error).message}`);
+  }
+  const { "current-context": current, contexts } = objectOf(root, path);
+  const entries = Object.entries(objectOf(contexts ?? {}, `${path}: contexts`)).map(
+    ([name, settings]) => [name, textsOf(objectOf(settings, `${path}: context ${name}`))] as const,
+  );
+  return { path, current: current === undefined ? undefined : String(current), contexts: new Map(entries) };
+}
+
+function objectOf(value: unknown, what: string): Record<string, unknown> {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) {
+    return value as Record<string, unknown>;
+  }
+  return badArguments(`${what} is not a mapping`);
+}
+
+const textsOf = (settings: Record<string, unknown>): ReadonlyMap<string, string> =>
+  new Map(
+    Object.entries(settings).map(([name, value]) => [
+      name,
+      Array.isArray(value) ? value.join(",") : String(value),
+    ]),
+  );

@@ -1,0 +1,81 @@
+/** Definitions of the commands that etclite adds to etcdctl. */
+import type { Command } from "../../flags/command.ts";
+import { bool, int, text } from "../../flags/define-flag.ts";
+import type { Runner } from "../define-command.ts";
+
+const group = "etclite extensions";
+
+/** A subcommand of `member`. */
+export const leaveCommand = (run: Runner): Command => ({
+  use: "leave",
+  short: "Removes the member at --endpoints from the cluster",
+  long:
+    "Removes the member at --endpoints from the cluster, to decommission its host. The member then shuts down.\n" +
+    "The command fails while another member is a learner, for example because it is rejoining the cluster.\n",
+  run: run(async () => (await import("../commands/member-leave.ts")).leave),
+});
+
+export function extensionCommands(run: Runner): readonly Command[] {
+  return [
+    {
+      use: "context [name]",
+      short: "Lists the contexts in the configuration file, or sets the current context",
+      long: "A context is a named set of flags, stored in the YAML file specified by ETCDCTL_CONFIG\n(by default ~/.config/etclite/ctl.yaml):\n\n  current-context: home\n  contexts:\n    home: { endpoints: [127.0.0.1:2379] }\n    work: { endpoints: [https://etcd.example:2379], cacert: /etc/etcd/ca.crt, user: me }\n\nFlags and ETCDCTL_* variables override the context. --context selects a context for one command.",
+      group,
+      run: run(async () => (await import("../commands/context.ts")).context),
+    },
+    {
+      use: "diff [options] <revision> [revision]",
+      short: "Shows the changes between two revisions (the second defaults to the latest)",
+      group,
+      flags: [text("prefix", "compare only keys with this prefix")],
+      run: run(async () => (await import("../commands/diff.ts")).diff),
+    },
+    {
+      use: "edit <key>",
+      short: "Edits a value in $EDITOR and saves it, unless the key was modified concurrently",
+      group,
+      run: run(async () => (await import("../commands/edit.ts")).edit),
+    },
+    {
+      use: "history [options] <key>",
+      short: "Shows the uncompacted versions of a key, oldest first",
+      long:
+        "Shows the uncompacted versions of a key with their timestamps, oldest first.\n\n" +
+        "If the servers run with --audit-log, users with the root role also see the author of each change.\n" +
+        "To include compacted changes, pass the audit log files with --audit-log. Each member logs only the requests that\n" +
+        "it received, so pass the files of all members.\n",
+      group,
+      flags: [
+        int("limit", "show only this many of the latest versions (0 for all)"),
+        {
+          name: "audit-log",
+          kind: "strings",
+          default: [],
+          usage: "comma-separated audit log files of the members",
+        },
+      ],
+      run: run(async () => (await import("../commands/history.ts")).history),
+    },
+    {
+      use: "ls [options] [prefix]",
+      short: "Lists one level of the key hierarchy",
+      group,
+      flags: [
+        text("separator", "separator between the levels of a key", "/"),
+        bool("recursive", "list all levels as an indented tree"),
+      ],
+      run: run(async () => (await import("../commands/ls.ts")).ls),
+    },
+    {
+      use: "top",
+      short: "Shows a live view of member status and activity",
+      group,
+      flags: [
+        { name: "interval", kind: "duration", default: 2000, usage: "refresh interval" },
+        int("count", "number of refreshes before exiting (0 to run until interrupted)"),
+      ],
+      run: run(async () => (await import("../commands/top.ts")).top),
+    },
+  ];
+}

@@ -1,0 +1,93 @@
+/** The entry point for etcdctl's commands and etclite's extensions. Each command is loaded on demand. */
+import { type Command, runCommand } from "../flags/command.ts";
+import { ConnectionHints } from "./connection-hints.ts";
+import { runnerFor } from "./define-command.ts";
+import { authCommands } from "./definitions/auth.ts";
+import { extensionCommands } from "./definitions/extensions.ts";
+import { kvCommands } from "./definitions/kv.ts";
+import { maintenanceCommands } from "./definitions/maintenance.ts";
+import { concurrencyCommands, utilityCommands } from "./definitions/utility.ts";
+import { Exit, QuietExit } from "./exit.ts";
+import { globalFlags } from "./global-flags.ts";
+import type { CtlIo } from "./io.ts";
+
+export interface CtlOptions {
+  /** Lists the etclite extensions in help. They work either way. */
+  readonly showsExtensions: boolean;
+}
+
+export function ctlCommands(
+  io: CtlIo,
+  options: CtlOptions,
+  connectionHints = new ConnectionHints(io, options.showsExtensions),
+): Command {
+  const { showsExtensions } = options;
+  const run = runnerFor(io, connectionHints);
+  return {
+    use: "etcdctl",
+    short: "A simple command line client for etcd3.",
+    ...(showsExtensions && {
+      long: "A command-line client for etclite and etcd. Where this help says etcdctl, use `etclite ctl`.",
+    }),
+    persistentFlags: globalFlags,
+    commands: [
+      ...kvCommands(run),
+      ...maintenanceCommands(run, options),
+      ...concurrencyCommands(run),
+      ...authCommands(run),
+      ...utilityCommands(run),
+      ...extensionCommands(run).map((command) => ({ ...command, isHidden: !showsExtensions })),
+    ],
+  };
+}
+
+const helpEnd =
+  'Use "etcdctl options" for a list of global command-line options (applies to all commands).\n';
+
+/** Runs a command line and returns the exit status. */
+export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOptions): Promise<number> {
+  const connectionHints = new ConnectionHints(io, options.showsExtensions);
+  const commands = ctlCommands(io, options, connectionHints);
+  try {
+    if (words[0] === "__complete") {
+      const { complete } = await import("../flags/complete.ts");
+      io.out(complete(commands, words.slice(1)));
+      return 0;
+    }
+    const status = await runCommand(commands, words, io, { helpFooter: helpEnd, isBrief: true });
+    if (status !== 0) await explain(io, connectionHints, undefined);
+    return status;
+  } catch (error) {
+    if (error instanceof QuietExit) {
+      await explain(io, connectionHints, undefined);
+      return error.status;
+    }
+    if (!(error instanceof Exit)) throw error;
+    await explain(io, connectionHints, error.message);
+    return error.status;
+  }
+}
+
+/** etcdctl's generic messages for connection problems. */
+const vague =
+  /^(?:context (?:deadline exceeded|canceled)|.*connection error: desc = .*|etcdserver: (?:no leader|request timed out.*)|watch is canceled by the server)$/;
+
+/**
+ * Prints a command's error and any connection hints. When invoked as etcdctl, etcdctl's message comes first.
+ */
+async function explain(
+  io: CtlIo,
+  connectionHints: ConnectionHints,
+  message: string | undefined,
+): Promise<void> {
+  const isVague = message !== undefined && vague.test(message);
+  const comesFirst = message !== undefined && !(connectionHints.isEager && isVague);
+  if (comesFirst) io.err(`Error: ${message}\n`);
+  const hints = await connectionHints.hints(message ?? "unhealthy");
+  for (const hint of hints) {
+    if (!comesFirst && isVague) io.err(`Error: ${hint}\n`);
+    else if (!connectionHints.wasPrinted(hint))
+      io.err(`${connectionHints.isEager ? "" : "etclite: "}${hint}\n`);
+  }
+  if (!comesFirst && message !== undefined && hints.length === 0) io.err(`Error: ${message}\n`);
+}

@@ -1,0 +1,167 @@
+/**
+ * Advances a backend from a snapshot to the requested recovery point by applying the backup's log entries.
+ */
+import { EntriesFileError } from "../../../backup/entries-file.ts";
+import { sourcesAfter } from "../../../backup/histories.ts";
+import type { RecoveryPoint } from "../../../backup/names.ts";
+import type { Goal, RestorePlan } from "../../../backup/plan-restore.ts";
+import {
+  BadFileError,
+  type LogFile,
+  logFiles,
+  readEntries,
+  runAhead,
+  type SnapshotFile,
+} from "../../../backup/read-files.ts";
+import { type BackupTarget, BackupTargetError } from "../../../backup/target.ts";
+import { DecodeError } from "../../../codec/protowire-read.ts";
+import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
+import { collectNow } from "../../../lib/runtime/release-memory.ts";
+import type { Replay } from "../../../replication/raft/replay.ts";
+import { kindOf } from "../../../state/requests/all-kinds.ts";
+import { textOf } from "../../../state/requests/describe.ts";
+import { jumpKinds } from "../../../state/requests/kv/revision-jump.ts";
+import type { RequestKind } from "../../../state/requests/request-kind.ts";
+
+const garbageBytesMax = 32 * 1024 * 1024;
+
+export interface Reached {
+  /**
+   * The recovery point reached. `atMs` is when the member applied its last entry, accurate to about one
+   * second.
+   */
+  readonly point: RecoveryPoint;
+  /** The first data request after the recovery point. Undefined if the backup is not known to contain one. */
+  readonly next: NextRequest | undefined;
+  /** Why the following entries are unknown: a file is corrupt or missing. */
+  readonly problem?: string | undefined;
+}
+
+interface DataRequest {
+  readonly kind: RequestKind<unknown, unknown>;
+  readonly bytes: Uint8Array;
+}
+
+export interface NextRequest {
+  /** A description of the request, without values. */
+  readonly text: string;
+  /** When the member applied the request, accurate to about one second. */
+  readonly atMs: number;
+}
+
+/**
+ * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are needed.
+ * @throws an Error that names the first bad file before the goal, and the last revision that can be restored.
+ */
+export async function applyEntries(
+  target: BackupTarget,
+  { history, window, anchorIndex }: RestorePlan,
+  snapshot: SnapshotFile,
+  goal: Goal,
+  replay: Replay,
+): Promise<Reached> {
+  let reached: RecoveryPoint = snapshot;
+  let isGoalReached = false;
+  let garbageBytes = 0;
+  let fileName = "";
+  const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
+  const read = ({ name }: LogFile) => readEntries(target, name);
+  try {
+    for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
+      // The entries between two recovery points. Only the later point shows whether they precede the goal.
+      let between: Entry[] = [];
+      fileName = file.name;
+      garbageBytes += file.bytes;
+      if (garbageBytes > garbageBytesMax) {
+        // Garbage collectors underestimate the memory held by a few large buffers.
+        collectNow();
+        garbageBytes = 0;
+      }
+      for (const record of await result) {
+        if ("entry" in record) {
+          const expected = replay.position.appliedIndex + between.length + 1;
+          if (record.entry.index > expected && !isGoalReached)
+            throw new EntriesFileError(file.name, `entry ${expected} is missing`);
+          if (record.entry.index >= expected) between.push(record.entry);
+          continue;
+        }
+        const { recoveryPoint } = record;
+        isGoalReached ||=
+          goal.atMs !== undefined && recoveryPoint.index > anchorIndex && recoveryPoint.atMs > goal.atMs;
+        const remaining: readonly Entry[] = isGoalReached ? between : await applyUpTo(goal, between, replay);
+        if (remaining.length < between.length) reached = { ...positionOf(replay), atMs: recoveryPoint.atMs };
+        isGoalReached ||= remaining.length > 0;
+        const text = firstChange(remaining);
+        if (text !== undefined) return { point: reached, next: { text, atMs: recoveryPoint.atMs } };
+        between = [];
+      }
+      if (!isGoalReached && replay.position.appliedIndex < file.index) {
+        throw new EntriesFileError(file.name, `entry ${replay.position.appliedIndex + 1} is missing`);
+      }
+    }
+  } catch (cause) {
+    const error =
+      cause instanceof DecodeError
+        ? new EntriesFileError(fileName, `an entry cannot be decoded (${cause.message})`)
+        : cause;
+    if (
+      !(
+        error instanceof EntriesFileError ||
+        error instanceof BadFileError ||
+        error instanceof BackupTargetError
+      )
+    )
+      throw error;
+    const { revision } = replay.position;
+    if (isGoalReached || (goal.revision !== undefined && revision >= goal.revision)) {
+      return { point: reached, next: undefined, problem: error.message };
+    }
+    throw new Error(`${error.message}; --to-revision ${revision} restores the state before that point`);
+  }
+  return { point: reached, next: undefined };
+}
+
+function positionOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {
+  return { index: position.appliedIndex, revision: position.revision };
+}
+
+/**
+ * Applies entries up to the goal revision and returns the rest, starting with the entry that would create the
+ * next revision. Earlier entries that create no revision, such as a password change, are applied.
+ */
+async function applyUpTo(
+  { revision }: Goal,
+  entries: readonly Entry[],
+  replay: Replay,
+): Promise<readonly Entry[]> {
+  for (const [at, entry] of entries.entries()) {
+    if (revision === undefined || replay.position.revision < revision || !dataRequestOf(entry)) {
+      const pending = replay.apply(entry);
+      if (pending !== undefined) await pending;
+    } else if (!(await replay.applyWithin(revision, entry))) {
+      return entries.slice(at);
+    }
+  }
+  return [];
+}
+
+/** Describes the first data request among `entries`. */
+function firstChange(entries: readonly Entry[]): string | undefined {
+  for (const entry of entries) {
+    const found = dataRequestOf(entry);
+    if (found !== undefined) return textOf(found.kind, found.kind.decode(found.bytes));
+  }
+  return undefined;
+}
+
+/** Returns the entry's request if it touches data or is a revision jump. No other entry can create a revision. */
+function dataRequestOf({ type, data }: Entry): DataRequest | undefined {
+  if (type !== EntryType.normal || data.length === 0) return undefined;
+  const { body } = decodeRaftRequest(data);
+  if (body.kind !== "request") return undefined;
+  const kind = kindOf(body.field);
+  return kind.touchesData || jumpKinds.some(({ field }) => field === kind.field)
+    ? { kind, bytes: body.bytes }
+    : undefined;
+}

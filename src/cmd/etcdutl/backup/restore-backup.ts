@@ -1,0 +1,219 @@
+/** Restores any recovery point in a backup. */
+import { rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
+import { checkpointFileName, encodeCheckpoint } from "../../../backup/checkpoint.ts";
+import type { History } from "../../../backup/histories.ts";
+import {
+  type Goal,
+  gapAfter,
+  planRestore,
+  type RestorePlan,
+  strandedAfter,
+} from "../../../backup/plan-restore.ts";
+import type { SnapshotFile } from "../../../backup/read-files.ts";
+import type { BackupTarget } from "../../../backup/target.ts";
+import { withFullTtl } from "../../../codec/lease-row.ts";
+import type { LogPosition } from "../../../codec/raftpb/entry.ts";
+import type { RaftIndex, Revision } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { nodeDisk } from "../../../lib/runtime/disk.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { Replay } from "../../../replication/raft/replay.ts";
+import { idsAfter } from "../../../replication/shared/members.ts";
+import { createBackendFromFile, syncFiles } from "../../../server/datadir/create-backend.ts";
+import {
+  clusterRows,
+  createMemberDir,
+  type NewCluster,
+  type NewMemberOptions,
+} from "../../../server/datadir/new-member.ts";
+import { leaseBucket } from "../../../state/lease/lessor.ts";
+import { membershipBuckets } from "../../../state/membership/cluster.ts";
+import { bumpedTo } from "../../../state/snapshot/file-rows.ts";
+import type { Backend, MetaChange } from "../../../storage/backend/backend.ts";
+import { openBackend } from "../../../storage/backend/open.ts";
+import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+import { applyEntries, type Reached } from "./apply-entries.ts";
+import { fetchSnapshot } from "./fetch-snapshot.ts";
+
+interface BackupSource {
+  readonly target: BackupTarget;
+  readonly goal: Goal;
+  /** Restore this timeline and its ancestors. Required if several histories contain the recovery point. */
+  readonly timeline: string | undefined;
+  /**
+   * Step by which the restored revision is raised until it exceeds every revision in the backup. The resulting
+   * revision is marked as compacted. 0 disables both the bump and the compaction.
+   */
+  readonly bumpRevision: number;
+}
+
+export type BackupRestoreOptions = BackupSource & NewMemberOptions;
+
+export interface Restored extends Reached {
+  readonly plan: RestorePlan;
+  readonly snapshot: SnapshotFile;
+  /** The last entry that the restored backend has applied. */
+  readonly position: LogPosition;
+  /** The initial revision of the new cluster. */
+  readonly revision: Revision;
+}
+
+/**
+ * Creates the data directory for a member of a new cluster.
+ * @throws Error with a message for the operator if the backup cannot be restored.
+ */
+export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
+  let restored: Restored | undefined;
+  await createMemberDir(options, logger, async (dir, createCluster) => {
+    let cluster: NewCluster | undefined;
+    restored = await restoreStore(options, dir, logger, (data) => {
+      cluster = createCluster(data);
+      return clusterRows(cluster);
+    });
+    await syncFiles(dir);
+    const { tip, endIndex } = restored.plan.history;
+    const restoredFrom = { timeline: tip.id, index: endIndex as RaftIndex };
+    await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom }), {
+      mode: 0o600,
+    });
+    return { ...restored.position, cluster: cluster! };
+  });
+  return restored!;
+}
+
+/**
+ * Creates a backend in `dir`, without syncing it. `newMembers` returns the rows that replace the membership; its argument
+ * identifies the restored state.
+ * @throws Error with a message for the operator if the backup cannot be restored.
+ */
+export async function restoreStore(
+  source: BackupSource,
+  dir: string,
+  logger: Logger,
+  newMembers: (data: string) => readonly MetaChange[] = () => [],
+): Promise<Restored> {
+  const { target, goal } = source;
+  const catalog = await readCatalog(target, { skipSizes: true });
+  const plan = planRestore(candidateHistories(catalog, source), goal);
+  const path = `${dir}.db`;
+  const { snapshot, checksums } = await fetchSnapshot(target, plan, path, logger);
+  await importSnapshot(await DatabaseFile.open(nodeDisk, path, checksums), snapshot, dir);
+  const backend = await openBackend({ kind: "sqlite", dir, sync: false });
+  try {
+    // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
+    const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
+    const reached = await applyEntries(target, plan, snapshot, goal, replay);
+    await replay.finish();
+    const { index, revision } = reached.point;
+    if (goal.revision !== undefined && revision > goal.revision) {
+      throw new Error(
+        `revision ${goal.revision} is not in the backup: the cluster skipped it after its shared log had lost writes`,
+      );
+    }
+    const bumpRevision = bumpBeyond(catalog, revision, source.bumpRevision);
+    // The cluster ID is derived from the recovery point, so members restored to different points cannot form
+    // one cluster.
+    const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
+    const position = await finalizeBackend(backend, members, bumpRevision);
+    const problem = reached.next
+      ? undefined
+      : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
+    return { ...reached, problem, plan, snapshot, position, revision: backend.position.revision };
+  } finally {
+    await backend.close();
+  }
+}
+
+/** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
+function candidateHistories(
+  { histories, timelines }: Catalog,
+  { target, timeline }: BackupSource,
+): readonly History[] {
+  const tip = timeline === undefined ? undefined : timelines.get(timeline);
+  if (timeline !== undefined && tip === undefined) {
+    throw new Error(
+      `${target.location} has no timeline ${timeline}: \`etclite utl backups -w table\` lists them`,
+    );
+  }
+  const candidates = tip === undefined ? histories : [historyEndingAt(tip, timelines)];
+  // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
+  const [listError] = listErrorsOf(candidates.map((history) => history.tip));
+  if (listError !== undefined) {
+    throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
+  }
+  if (candidates.every(({ windows }) => windows.length === 0)) {
+    throw new Error(`${target.location} has no recovery points: is it the target of --backup-to?`);
+  }
+  return candidates;
+}
+
+/**
+ * Returns the multiple of `step` that raises `revision` above every revision in the backup. After a repeated
+ * restore, clients may have seen the revisions of the first restored cluster. A margin of half a step covers
+ * revisions that were never backed up.
+ */
+function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): number {
+  if (step === 0) return 0;
+  let latest = revision;
+  for (const { snapshots, segments } of timelines.values()) {
+    for (const file of [...snapshots, ...segments.map(({ last }) => last)])
+      if (file.revision > latest) latest = file.revision;
+  }
+  return step * Math.ceil((latest - revision) / step + 0.5);
+}
+
+async function importSnapshot(file: DatabaseFile, snapshot: SnapshotFile, dir: string): Promise<void> {
+  try {
+    const { index } = await createBackendFromFile(dir, file, {});
+    if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
+  } finally {
+    await file.close();
+  }
+  await rm(file.path);
+}
+
+/** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
+async function finalizeBackend(
+  backend: Backend,
+  newMembers: readonly MetaChange[],
+  bumpRevision: number,
+): Promise<LogPosition> {
+  const { members, removed } = membershipBuckets;
+  const meta: MetaChange[] = [];
+  for (const bucket of [members, removed]) {
+    for (const { key } of rowsOf(backend, bucket)) meta.push({ bucket, key, value: undefined });
+  }
+  meta.push(...newMembers);
+  for (const { key, value } of rowsOf(backend, leaseBucket)) {
+    meta.push({ bucket: leaseBucket, key, value: withFullTtl(value) });
+  }
+  const { appliedIndex, appliedTerm, revision, compactRevision } = backend.position;
+  const bumped = (revision + bumpRevision) as Revision;
+  // Treat the membership change as one additional entry.
+  const position = { index: (appliedIndex + 1) as RaftIndex, term: appliedTerm };
+  await backend.write({
+    versions: bumpRevision > 0 ? [bumpedTo(bumped)] : [],
+    meta,
+    appliedIndex: position.index,
+    appliedTerm: position.term,
+    revision: bumped,
+    compactRevision: bumpRevision > 0 ? bumped : compactRevision,
+    // The bumped revision is stored as a row with an empty key, which may exist from an earlier restore.
+    isImport: true,
+  });
+  return position;
+}
+
+function* rowsOf(
+  backend: Backend,
+  bucket: string,
+): Generator<{ readonly key: string; readonly value: Uint8Array }> {
+  for (let after: string | undefined; ; ) {
+    const rows = backend.meta(bucket, after, 1000);
+    yield* rows;
+    after = rows.at(-1)?.key;
+    if (after === undefined) return;
+  }
+}

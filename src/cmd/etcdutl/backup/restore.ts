@@ -1,0 +1,89 @@
+/** `etclite utl restore`: validates the flags and calls restore-backup.ts. */
+import { stat } from "node:fs/promises";
+import { openTarget } from "../../../backup/open-target.ts";
+import { type Goal, timeText } from "../../../backup/plan-restore.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import type { CommandCall } from "../../flags/command.ts";
+import { ExitCode, failWith } from "../exit-codes.ts";
+import { loggerTo } from "../log-lines.ts";
+import { restoreDestinationOf } from "../restore-member.ts";
+import { createSharedLog } from "../restore-shared-log.ts";
+import { type Restored, restoreBackup, restoreStore } from "./restore-backup.ts";
+
+/**
+ * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
+ * any that they have seen.
+ */
+const revisionBump = 1_000_000_000;
+
+export async function restore(call: CommandCall): Promise<number> {
+  const { flags, args, output } = call;
+  if (args.length > 0) {
+    return failWith(
+      output,
+      ExitCode.badArguments,
+      `unknown argument "${args[0]}": specify the backup with --from`,
+    );
+  }
+  const logger = loggerTo(output);
+  try {
+    const destination = await restoreDestinationOf(call);
+    const from = flags.string("from") || destination.backupTo;
+    if (from === "") throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
+    if (await isFile(from)) {
+      throw new Error(`${from} is a file: \`etclite utl snapshot restore\` restores a single snapshot`);
+    }
+    const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
+    const source = {
+      target: await openTarget(from),
+      goal,
+      timeline: flags.string("timeline") || flags.string("branch") || undefined,
+      bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
+    };
+    if ("sharedLog" in destination) {
+      const restored = await createSharedLog(destination, logger, (dir) => restoreStore(source, dir, logger));
+      output.out(textOf(restored, "the shared log", goal));
+    } else {
+      output.out(
+        textOf(await restoreBackup({ ...source, ...destination }, logger), destination.dataDir, goal),
+      );
+    }
+    return ExitCode.success;
+  } catch (error) {
+    return failWith(output, ExitCode.error, error);
+  }
+}
+
+const isFile = (path: string): Promise<boolean> =>
+  stat(path).then(
+    (found) => found.isFile(),
+    () => false,
+  );
+
+function goalOf(revision: bigint, time: string): Goal {
+  if (revision > 0n && time !== "") throw new Error("--to-revision and --to-time are mutually exclusive");
+  if (revision > BigInt(Number.MAX_SAFE_INTEGER)) throw new Error("--to-revision is too large");
+  if (revision > 0n) return { revision: Number(revision) as Revision };
+  if (time === "") return {};
+  const atMs = parseTime(time, Date.now());
+  if (atMs !== undefined) return { atMs };
+  throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeFormatHint}`);
+}
+
+function textOf({ point, next, problem, plan, revision }: Restored, name: string, { atMs }: Goal): string {
+  const lines = [
+    `Restored ${name} to ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
+  ];
+  if (problem !== undefined) lines.push(`Later changes could not be read: ${problem}`);
+  else if (next === undefined) lines.push("The backup contains no later changes.");
+  else lines.push(`First change not restored, at ${timeText(next)}: ${next.text}`);
+  if (atMs !== undefined && atMs > systemClock.wallMs()) {
+    lines.push(`${timeText({ atMs })} is in the future: omit the Z to specify a local time.`);
+  }
+  if (revision > point.revision) {
+    lines.push(`The revision was bumped to ${revision}, so that watch clients resynchronize.`);
+  }
+  return `${lines.join("\n")}\n`;
+}

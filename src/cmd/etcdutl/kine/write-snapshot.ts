@@ -1,0 +1,77 @@
+/** Writes buckets to a new snapshot file, in the format of `etcdctl snapshot save`. */
+import { createHash } from "node:crypto";
+import { type FileHandle, link, open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import { nodeDisk } from "../../../lib/runtime/disk.ts";
+import { exists } from "../../../lib/runtime/exists.ts";
+import { finishAsync, isPause } from "../../../lib/steps.ts";
+import { freeOnDisk, spareBytes } from "../../../server/datadir/import-space.ts";
+import type { BucketSource } from "../../../storage/bbolt/database-source.ts";
+import { planDatabase } from "../../../storage/bbolt/plan-database.ts";
+import { writeDatabase } from "../../../storage/bbolt/write-database.ts";
+import { goFileError } from "../exit-codes.ts";
+import { hashBytes } from "../hash-trailer.ts";
+
+/**
+ * Creates `path` atomically and durably, readable only by its owner, and returns its size in bytes. `verify` is
+ * called when all rows have been read; if it rejects, no file is created.
+ * @throws Error if `path` exists or its disk has too little space. Errors of the buckets are passed through.
+ */
+export async function writeSnapshot(
+  path: string,
+  buckets: readonly BucketSource[],
+  verify: () => Promise<void>,
+): Promise<number> {
+  await rejectExisting(path);
+  const part = `${path}.part`;
+  const file = await open(part, "wx", 0o600).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "EEXIST") throw goFileError("open", part, error);
+    throw new Error(`${part} already exists; if an earlier import was interrupted, delete it`);
+  });
+  try {
+    const bytes = await fill(file, part, buckets).finally(() => file.close());
+    await verify();
+    await publish(part, path);
+    return bytes;
+  } finally {
+    await rm(part, { force: true });
+  }
+}
+
+async function rejectExisting(path: string): Promise<void> {
+  if (await exists(path)) throw new Error(`${path} already exists; delete it or choose another path`);
+}
+
+async function fill(file: FileHandle, part: string, buckets: readonly BucketSource[]): Promise<number> {
+  const plan = await finishAsync(planDatabase(buckets));
+  const free = await freeOnDisk(dirname(part));
+  if (free < plan.bytes + spareBytes) {
+    throw new Error(
+      `not enough disk space in ${dirname(part)}: ${humanBytes(plan.bytes + spareBytes)} are needed, ` +
+        `and ${humanBytes(free)} are free`,
+    );
+  }
+  const writeFailed = (error: unknown) => Promise.reject(goFileError("write", part, error));
+  const hash = createHash("sha256");
+  for (const chunk of writeDatabase(buckets, plan)) {
+    if (isPause(chunk)) {
+      await chunk;
+    } else {
+      hash.update(chunk);
+      await file.writeFile(chunk).catch(writeFailed);
+    }
+  }
+  await file.writeFile(hash.digest()).catch(writeFailed);
+  await file.sync().catch(writeFailed);
+  return plan.bytes + hashBytes;
+}
+
+/** Unlike a rename, a hard link fails if `path` has been created in the meantime. Some file systems have none. */
+async function publish(part: string, path: string): Promise<void> {
+  await link(part, path).catch(async () => {
+    await rejectExisting(path);
+    await rename(part, path);
+  });
+  await nodeDisk.syncDir(dirname(path));
+}

@@ -1,0 +1,210 @@
+/** Command definitions of etcdutl, the offline tools. Each implementation is loaded on demand. */
+import { type Command, type CommandOutput, runCommand } from "../flags/command.ts";
+import { checkShell } from "../flags/completion-script.ts";
+import { text } from "../flags/define-flag.ts";
+import type { Flag } from "../flags/flags.ts";
+import { ExitCode } from "./exit-codes.ts";
+import { backupRestoreFlags, fromFlag, restoreFlags } from "./snapshot-restore-flags.ts";
+
+const globalFlags: readonly Flag[] = [
+  {
+    name: "timeout",
+    kind: "duration",
+    default: 10_000,
+    usage: "time to wait to obtain a file lock on db file, 0 to block indefinitely",
+  },
+  {
+    name: "write-out",
+    short: "w",
+    kind: "string",
+    default: "simple",
+    usage: "set the output format (fields, json, protobuf, simple, table)",
+  },
+];
+
+const snapshot: Command = {
+  use: "snapshot <subcommand>",
+  short: "Manages etcd node snapshots",
+  commands: [
+    {
+      use: "restore <filename> --data-dir {output dir} [options]",
+      short: "Restores an etcd member snapshot to an etcd directory",
+      flags: restoreFlags,
+      run: async (call) => (await import("./snapshot-restore.ts")).snapshotRestore(call),
+    },
+    {
+      use: "status <filename>",
+      short: "Gets backend snapshot status of a given file",
+      run: async (call) => (await import("./snapshot-status.ts")).snapshotStatus(call),
+    },
+  ],
+};
+
+export const utlCommands: Command = {
+  use: "etcdutl",
+  short: "An administrative command line tool for etcd3.",
+  persistentFlags: globalFlags,
+  commands: [
+    {
+      use: "backups --from {target}",
+      short: "Lists the recovery points in a continuous backup (see --backup-to)",
+      flags: [
+        fromFlag,
+        {
+          name: "verify",
+          kind: "bool",
+          default: false,
+          usage: "Read every file, and fail if anything cannot be restored",
+        },
+      ],
+      run: async (call) => (await import("./backup/backups.ts")).backups(call),
+    },
+    {
+      use: "check --data-dir {data dir}",
+      short: "Checks an etclite data directory for corruption",
+      flags: [
+        {
+          ...text("data-dir", "Required. The data directory to check. It must not be in use by a server."),
+          isRequired: true,
+        },
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
+      ],
+      run: async (call) => (await import("./check.ts")).check(call),
+    },
+    {
+      use: "completion [bash|zsh|fish|powershell]",
+      short: "Generate completion script",
+      checkArgs: checkShell,
+      run: async (call) => (await import("./utility.ts")).completion(call),
+    },
+    {
+      use: "defrag",
+      short: "Defragments the storage of the etcd",
+      flags: [
+        {
+          ...text("data-dir", "Required. Defragments a data directory not in use by etcd."),
+          isRequired: true,
+        },
+      ],
+      run: async (call) => (await import("./defrag.ts")).defrag(call),
+    },
+    {
+      use: "export --to-etcd {output dir} --data-dir {data dir}",
+      short: "Converts an etclite data directory to an etcd data directory",
+      flags: [
+        text("to-etcd", "Path to the etcd data directory to create"),
+        text("data-dir", "Path to the etclite data directory"),
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
+      ],
+      run: async (call) => (await import("./move.ts")).exportCommand(call),
+    },
+    {
+      use: "hashkv <filename> [flags]",
+      short: "Prints the KV history hash of a given file",
+      flags: [
+        {
+          name: "rev",
+          kind: "int",
+          default: 0n,
+          usage: "maximum revision to hash (default: latest revision)",
+        },
+      ],
+      checkArgs: (args) => (args.length === 1 ? undefined : `accepts 1 arg(s), received ${args.length}`),
+      run: async (call) => (await import("./hashkv.ts")).hashKv(call),
+    },
+    { use: "help", short: "Help about any command" },
+    {
+      use: "import --from-etcd {etcd data dir} --data-dir {output dir}",
+      short: "Converts a data directory of etcd 3.4 or later to an etclite data directory",
+      flags: [
+        text("from-etcd", "Path to the etcd data directory, which is not modified"),
+        text("from-wal-dir", "Path to etcd's WAL, if it is not in its data directory"),
+        text("data-dir", "Path to the etclite data directory to create"),
+        text("wal-dir", "Path to the WAL directory to create (default: inside --data-dir)"),
+      ],
+      run: async (call) => (await import("./move.ts")).importCommand(call),
+    },
+    {
+      use: "import-kine --from {SQLite file or PostgreSQL URL} --to {snapshot file}",
+      short: "Converts the database of a stopped kine or k3s to a snapshot file, preserving revisions",
+      flags: [
+        text("from", "Path to kine's SQLite file, or kine's postgres:// endpoint. It is not modified."),
+        text("password-file", "File that contains the password for PostgreSQL"),
+        text("to", "Path to the snapshot file to create"),
+      ],
+      run: async (call) => (await import("./kine/import-kine.ts")).importKineCommand(call),
+    },
+    {
+      use: "mark-restored --shared-log {URL}",
+      short: "Raises and compacts the revision of a shared log whose database has been restored",
+      flags: [
+        { ...text("shared-log", "Required. The postgres:// URL of the restored log."), isRequired: true },
+        text("shared-log-password-file", "File that contains the password for --shared-log"),
+      ],
+      checkArgs: (args) => (args.length === 0 ? undefined : `accepts 0 arg(s), received ${args.length}`),
+      run: async (call) => (await import("./mark-restored.ts")).markRestored(call),
+    },
+    {
+      use: "migrate",
+      short: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+      flags: [
+        { ...text("data-dir", "Path to the etcd data dir"), isRequired: true },
+        {
+          ...text(
+            "target-version",
+            'Target etcd version to migrate contents of data dir. Minimal value 3.5. Format "X.Y" for example 3.6.',
+          ),
+          isRequired: true,
+        },
+        {
+          name: "force",
+          kind: "bool",
+          default: false,
+          usage: "Ignore migration failure and forcefully override storage version. Not recommended.",
+        },
+      ],
+      run: async (call) => (await import("./utility.ts")).migrate(call),
+    },
+    {
+      use: "repair --data-dir {data dir}",
+      short: "Rebuilds the corrupt database or WAL of a single member, and reports what was lost",
+      flags: [
+        {
+          ...text("data-dir", "Required. The data directory of a stopped or halted member."),
+          isRequired: true,
+        },
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
+        {
+          name: "dry-run",
+          kind: "bool",
+          default: false,
+          usage: "Report what would be lost, and change nothing",
+        },
+      ],
+      run: async (call) => (await import("./repair.ts")).repair(call),
+    },
+    {
+      use: "restore --from {target} --data-dir {output dir} [options]",
+      short:
+        "Restores a data directory or a shared log to a point in time from a continuous backup (see --backup-to)",
+      flags: backupRestoreFlags,
+      run: async (call) => (await import("./backup/restore.ts")).restore(call),
+    },
+    snapshot,
+    {
+      use: "version",
+      short: "Prints the version of etcdutl",
+      run: async (call) => (await import("./utility.ts")).version(call),
+    },
+  ],
+};
+
+/** Runs an etcdutl command and resolves to the exit status. */
+export async function runUtl(argv: readonly string[], output: CommandOutput): Promise<number> {
+  if (argv[0] === "__complete") {
+    const { complete } = await import("../flags/complete.ts");
+    output.out(complete(utlCommands, argv.slice(1)));
+    return ExitCode.success;
+  }
+  return runCommand(utlCommands, argv, output);
+}

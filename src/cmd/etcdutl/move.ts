@@ -1,0 +1,51 @@
+/** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
+import { join } from "node:path";
+import { databaseIn, isEtcdMember } from "../../server/datadir/etcd-guard-file.ts";
+import { exportToEtcd } from "../../server/datadir/export-etcd.ts";
+import { importEtcd } from "../../server/datadir/import-etcd.ts";
+import { checkDiskSpaceForImport } from "../../server/datadir/import-space.ts";
+import { stageMember } from "../../server/datadir/staging.ts";
+import type { CommandCall } from "../flags/command.ts";
+import { ExitCode, failWith } from "./exit-codes.ts";
+import { loggerTo } from "./log-lines.ts";
+
+export async function importCommand({ flags, args, output }: CommandCall): Promise<number> {
+  const [from, dataDir] = [flags.string("from-etcd"), flags.string("data-dir")];
+  if (from === "" || dataDir === "" || args.length > 0) {
+    return failWith(
+      output,
+      ExitCode.badArguments,
+      "import requires --from-etcd and --data-dir, and no arguments",
+    );
+  }
+  const [fromWal, walDir] = [flags.string("from-wal-dir"), flags.string("wal-dir")];
+  try {
+    const member = join(from, "member");
+    if (!(await isEtcdMember(member)))
+      throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
+    await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
+      await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
+      await importEtcd({ member, wal: fromWal || join(member, "wal") }, staged, loggerTo(output));
+    });
+    return ExitCode.success;
+  } catch (error) {
+    return failWith(output, ExitCode.error, error);
+  }
+}
+
+export async function exportCommand({ flags, args, output }: CommandCall): Promise<number> {
+  const [to, dataDir, walDir] = [flags.string("to-etcd"), flags.string("data-dir"), flags.string("wal-dir")];
+  if (to === "" || dataDir === "" || args.length > 0) {
+    return failWith(
+      output,
+      ExitCode.badArguments,
+      "export requires --to-etcd and --data-dir, and no arguments",
+    );
+  }
+  try {
+    await exportToEtcd({ dataDir, walDir: walDir || undefined, to }, loggerTo(output));
+    return ExitCode.success;
+  } catch (error) {
+    return failWith(output, ExitCode.error, error);
+  }
+}

@@ -1,0 +1,98 @@
+/** Creates the data directory for a member of a new cluster from a snapshot. */
+import { basename, join } from "node:path";
+import { goQuote } from "../../lib/go-quote.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { firstTerm } from "../../replication/initial-members.ts";
+import { progressReporter } from "../../replication/shared/snapshots.ts";
+import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
+import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
+import { stagingDirOf } from "../../server/datadir/staging.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
+import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { goFileError } from "./exit-codes.ts";
+import { verifyHash } from "./hash-trailer.ts";
+
+interface SnapshotSource {
+  readonly snapshotPath: string;
+  readonly skipHashCheck: boolean;
+  /** Added to the latest revision, which is then marked as compacted. */
+  readonly bumpRevision: number;
+}
+
+export type RestoreOptions = SnapshotSource & NewMemberOptions;
+
+/** @throws Error with a message for the operator if the snapshot cannot be restored. */
+export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
+  const { snapshotPath, dataDir } = options;
+  await rejectNonEmpty(dataDir);
+  const paths = {
+    path: snapshotPath,
+    "wal-dir": options.walDir ?? join(dataDir, "member", "log"),
+    "data-dir": dataDir,
+    "store-dir": join(dataDir, "member", "store"),
+  };
+  logger.info("restoring snapshot", paths);
+  let imported: Imported | undefined;
+  const local = await createMemberDir(options, logger, async (dir, createCluster) => {
+    const cluster = createCluster();
+    imported = await importSnapshot(options, dir, logger, {
+      // The log starts after one entry per member, as if they had just been added.
+      index: cluster.members.length as RaftIndex,
+      term: firstTerm,
+      rows: clusterRows(cluster),
+    });
+    return { ...imported, cluster };
+  });
+  const { revision, compactRevision, versions } = imported!;
+  const reached = { revision, "compact-revision": compactRevision, versions };
+  logger.info("restored snapshot", { ...paths, ...reached, "member-id": formatId(local.id) });
+  return imported!;
+}
+
+/** Creates a backend in `dir` with the snapshot's data but without its members, and logs the progress. */
+export async function importSnapshot(
+  source: SnapshotSource,
+  dir: string,
+  logger: Logger,
+  newCluster: Pick<ImportOptions, "index" | "term" | "rows"> = {},
+): Promise<Imported> {
+  const file = await openSnapshot(source);
+  const report = progressReporter({ clock: systemClock, logger });
+  const options: ImportOptions = {
+    ...newCluster,
+    skipBuckets: memberBuckets,
+    bumpRevision: source.bumpRevision,
+    onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
+  };
+  const imported = await createBackendFromFile(dir, file, options, logger).finally(() => file.close());
+  const { ignoredBuckets } = imported;
+  if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
+  return imported;
+}
+
+/**
+ * etcdutl requires an empty directory. This check ignores `lost+found`, dotfiles and the staging directory of
+ * an interrupted restore.
+ */
+async function rejectNonEmpty(dataDir: string): Promise<void> {
+  const ignored = ["lost+found", basename(stagingDirOf(dataDir, "restore"))];
+  const isEmpty = await nodeDisk.list(dataDir).then(
+    (names) => names.every((name) => name.startsWith(".") || ignored.includes(name)),
+    (error: NodeJS.ErrnoException) => error.code === "ENOENT",
+  );
+  if (!isEmpty) throw new Error(`data-dir ${goQuote(dataDir)} not empty or could not be read`);
+}
+
+async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
+  try {
+    const checksums = skipHashCheck ? undefined : await verifyHash(nodeDisk, snapshotPath);
+    return await DatabaseFile.open(nodeDisk, snapshotPath, checksums);
+  } catch (error) {
+    throw goFileError("open", snapshotPath, error);
+  }
+}

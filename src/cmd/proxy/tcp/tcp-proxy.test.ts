@@ -1,0 +1,183 @@
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { after, describe, it } from "node:test";
+import { freePort } from "../../../../test/framework/ports.ts";
+import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+import { waitFor } from "../../../transport/testing/wait-for.ts";
+import { type Endpoint, Remotes } from "./remotes.ts";
+import { TcpProxy } from "./tcp-proxy.ts";
+
+/** Linux's table of TCP connections, which shows each one's active timer. */
+const tcpTable = "/proc/net/tcp";
+const keepAliveTimer = "02";
+
+const cleanUp: (() => void)[] = [];
+after(() => {
+  for (const end of cleanUp) end();
+});
+
+const endpoint = (port: number, overrides: Partial<Endpoint> = {}): Endpoint => ({
+  host: "127.0.0.1",
+  port,
+  priority: 0,
+  weight: 0,
+  ...overrides,
+});
+
+/** Starts a server that sends `name` and then echoes its input until EOF. */
+async function namedEcho(name: string): Promise<{ server: Server; port: number }> {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    socket.write(name);
+    socket.on("error", () => {});
+    socket.pipe(socket);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  cleanUp.push(() => server.close());
+  return { server, port: (server.address() as { port: number }).port };
+}
+
+async function proxyTo(endpoints: readonly Endpoint[], retryDelayMs = 60_000): Promise<TcpProxy> {
+  const remotes = new Remotes(endpoints, () => 0);
+  const proxy = await TcpProxy.listen({
+    host: "127.0.0.1",
+    port: 0,
+    remotes,
+    retryDelayMs,
+    logger: silentLogger,
+  });
+  cleanUp.push(() => proxy.close());
+  return proxy;
+}
+
+/** Sends `text` and returns everything received. Half-closes the connection when the first data arrives. */
+function exchange(port: number, text: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let received = "";
+    const socket: Socket = connect({ port, host: "127.0.0.1" });
+    socket.on("data", (bytes) => {
+      if (received === "") socket.end();
+      received += bytes;
+    });
+    socket.on("error", reject);
+    socket.on("close", () => resolve(received));
+    if (text !== "") socket.write(text);
+  });
+}
+
+describe("TcpProxy", () => {
+  it("forwards data and EOF in both directions", async () => {
+    const { port } = await namedEcho("a:");
+    const proxy = await proxyTo([endpoint(port)]);
+    const text = "x".repeat(300_000);
+    assert.equal(await exchange(proxy.port, text), `a:${text}`);
+  });
+
+  it("closes the upstream connection if the client's closes during the dial", async () => {
+    const { server, port } = await namedEcho("a");
+    const upstreamClosed = new Promise((resolve) =>
+      server.once("connection", (socket) => socket.once("close", resolve)),
+    );
+    const remotes = new Remotes([endpoint(port)], () => 0);
+    const proxy = await TcpProxy.listen({
+      host: "127.0.0.1",
+      port: 0,
+      remotes,
+      retryDelayMs: 60_000,
+      logger: silentLogger,
+    });
+    const pick = remotes.pick.bind(remotes);
+    // The dial starts right after the pick, and closing the proxy destroys the client's socket.
+    remotes.pick = (tried) => {
+      queueMicrotask(() => proxy.close());
+      return pick(tried);
+    };
+    await exchange(proxy.port, "").catch(() => {});
+    await upstreamClosed;
+  });
+
+  it("balances connections round-robin", async () => {
+    const [a, b] = [await namedEcho("a"), await namedEcho("b")];
+    const proxy = await proxyTo([endpoint(a.port), endpoint(b.port)]);
+    const responses: string[] = [];
+    for (let i = 0; i < 4; i++) responses.push(await exchange(proxy.port, ""));
+    assert.equal(responses.join(""), "abab");
+  });
+
+  it("skips an unreachable server and uses it again once it recovers", async () => {
+    const [downPort, b] = [await freePort(), await namedEcho("b")];
+    const proxy = await proxyTo([endpoint(downPort), endpoint(b.port)], 20);
+    assert.equal(await exchange(proxy.port, ""), "b");
+    assert.equal(await exchange(proxy.port, ""), "b");
+    const back = createServer((socket) => {
+      socket.on("error", () => {});
+      socket.end("back");
+    });
+    await new Promise<void>((resolve) => back.listen(downPort, "127.0.0.1", resolve));
+    cleanUp.push(() => back.close());
+    while ((await exchange(proxy.port, "").catch(() => "")) !== "back");
+  });
+
+  it("closes the connection if no server is reachable, and serves the next client once one recovers", async () => {
+    const port = await freePort();
+    const proxy = await proxyTo([endpoint(await freePort()), endpoint(port)]);
+    assert.equal(await exchange(proxy.port, "").catch(() => ""), "");
+    const back = createServer((socket) => void socket.on("error", () => {}).end("back"));
+    await new Promise<void>((resolve) => back.listen(port, "127.0.0.1", resolve));
+    cleanUp.push(() => back.close());
+    assert.equal(await exchange(proxy.port, ""), "back");
+  });
+
+  it("closes the client connection when the server resets", async () => {
+    const server = createServer((socket) => socket.resetAndDestroy());
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    cleanUp.push(() => server.close());
+    const proxy = await proxyTo([endpoint((server.address() as { port: number }).port)]);
+    assert.equal(await exchange(proxy.port, "hello").catch(() => ""), "");
+  });
+
+  it("enables TCP keepalive on both sides", async () => {
+    // Only Linux exposes the timers.
+    if (!existsSync(tcpTable)) return;
+    const one = await namedEcho("one");
+    const proxy = await proxyTo([endpoint(one.port)]);
+    const socket = connect({ port: proxy.port, host: "127.0.0.1" });
+    await new Promise((resolve) => socket.once("data", resolve));
+    const port = (number: number) => `0100007F:${number.toString(16).toUpperCase().padStart(4, "0")}`;
+    const isProxySocket = ([, local, remote]: string[]) =>
+      (local === port(proxy.port) && remote === port(socket.localPort!)) || remote === port(one.port);
+    const timers = () => {
+      const rows = readFileSync(tcpTable, "utf8").split("\n");
+      const proxyRows = rows.map((row) => row.trim().split(/\s+/)).filter(isProxySocket);
+      return proxyRows.map((row) => row[5]!.slice(0, 2)).join();
+    };
+    // The retransmission timer runs instead until the sent data is acknowledged.
+    await waitFor("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);
+    socket.destroy();
+  });
+});
+
+describe("Remotes", () => {
+  const picks = (remotes: Remotes, count: number) =>
+    Array.from({ length: count }, () => remotes.pick()?.port);
+
+  it("picks the lowest priority that has an active server", () => {
+    const remotes = new Remotes([endpoint(1, { priority: 2 }), endpoint(2, { priority: 1 })], () => 0);
+    assert.deepEqual(picks(remotes, 3), [2, 2, 2]);
+    remotes.all[1]!.isActive = false;
+    assert.deepEqual(picks(remotes, 2), [1, 1]);
+    remotes.all[0]!.isActive = false;
+    assert.deepEqual(picks(remotes, 2), [2, 2]);
+    assert.equal(remotes.pick(new Set(remotes.all)), undefined);
+  });
+
+  it("picks by weight, and rarely picks a server with weight 0", () => {
+    let next = 0;
+    const numbers = [1, 0, 1, 9, 1, 10, 1, 29, 0];
+    const remotes = new Remotes(
+      [endpoint(1, { weight: 10 }), endpoint(2, { weight: 20 }), endpoint(3)],
+      () => numbers[next++]!,
+    );
+    assert.deepEqual(picks(remotes, 5), [1, 1, 2, 2, 3]);
+  });
+});

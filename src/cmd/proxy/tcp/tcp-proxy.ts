@@ -1,0 +1,172 @@
+/** Forwards TCP connections unchanged to a reachable server. */
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { formatGoDuration } from "../../../lib/go-duration.ts";
+import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { lookupForSocket } from "../../../lib/runtime/lookup-host.ts";
+import { openFilesMax } from "../../../lib/runtime/process-stats.ts";
+import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
+import type { Remote, Remotes } from "./remotes.ts";
+
+export interface TcpProxyOptions {
+  readonly host: string;
+  readonly port: number;
+  readonly remotes: Remotes;
+  /** Interval between attempts to reactivate an unreachable server. */
+  readonly retryDelayMs: number;
+  readonly logger: Logger;
+}
+
+/** A server that does not accept a connection within this time counts as unreachable. */
+const connectTimeoutMs = 10_000;
+/** Maximum number of concurrent connections. Each uses two sockets. */
+const connectionsMax = Math.min(10_000, connectionsMaxFor(openFilesMax()) >> 1);
+/** Idle time before TCP keepalive probes start, as in etcd. */
+const keepAliveMs = 15_000;
+
+export class TcpProxy {
+  readonly #options: TcpProxyOptions;
+  readonly #server: Server;
+  readonly #open = new Set<Socket>();
+  readonly #monitor: ReturnType<typeof setInterval>;
+
+  private constructor(options: TcpProxyOptions) {
+    this.#options = options;
+    this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true });
+    this.#server.maxConnections = connectionsMax;
+    this.#server.on("connection", (socket) => this.#serve(socket));
+    this.#monitor = setInterval(() => this.#retry(), options.retryDelayMs);
+  }
+
+  /** Resolves once the proxy is listening, or rejects with the system error. */
+  static async listen(options: TcpProxyOptions): Promise<TcpProxy> {
+    const proxy = new TcpProxy(options);
+    const { host, port } = options;
+    try {
+      await new Promise<void>((resolve, reject) => {
+        proxy.#server.once("error", reject);
+        proxy.#server.listen(port, host, resolve);
+      });
+    } catch (error) {
+      clearInterval(proxy.#monitor);
+      throw error;
+    }
+    return proxy;
+  }
+
+  get port(): number {
+    return (this.#server.address() as { port: number }).port;
+  }
+
+  close(): void {
+    clearInterval(this.#monitor);
+    this.#server.close();
+    for (const socket of this.#open) socket.destroy();
+  }
+
+  async #serve(client: Socket): Promise<void> {
+    this.#track(client);
+    const remote = await this.#connect(client);
+    if (!remote) {
+      client.destroy();
+      return;
+    }
+    pipe(client, remote);
+    pipe(remote, client);
+    client.resume();
+  }
+
+  /**
+   * Connects to the first reachable server. Returns undefined if there is none or the client has
+   * disconnected. Inactive servers are tried last, so after a full outage a client does not have to wait for
+   * the next retry interval.
+   */
+  async #connect(client: Socket): Promise<Socket | undefined> {
+    const { remotes, logger, retryDelayMs } = this.#options;
+    const tried = new Set<Remote>();
+    for (let remote = remotes.pick(); remote && !client.destroyed; remote = remotes.pick(tried)) {
+      tried.add(remote);
+      try {
+        const socket = await dial(remote);
+        this.#track(socket);
+        this.#activate(remote);
+        if (!client.destroyed) return socket;
+        socket.destroy();
+      } catch (error) {
+        if (!remote.isActive) continue;
+        remote.isActive = false;
+        const interval = formatGoDuration(retryDelayMs);
+        logger.warn("deactivated endpoint", {
+          address: remote.address,
+          interval,
+          error: (error as Error).message,
+        });
+      }
+    }
+    return undefined;
+  }
+
+  #track(socket: Socket): void {
+    this.#open.add(socket);
+    socket.setKeepAlive(true, keepAliveMs);
+    socket.on("error", ignore); // "close" follows
+    socket.once("close", () => this.#open.delete(socket));
+  }
+
+  #activate(remote: Remote): void {
+    if (remote.isActive) return;
+    remote.isActive = true;
+    this.#options.logger.info("activated", { address: remote.address });
+  }
+
+  /** Probes the inactive servers and reactivates those that accept a connection. */
+  #retry(): void {
+    const { remotes, logger, retryDelayMs } = this.#options;
+    for (const remote of remotes.all.filter(({ isActive }) => !isActive)) {
+      const { address } = remote;
+      dial(remote).then(
+        (socket) => {
+          socket.destroy();
+          this.#activate(remote);
+        },
+        (error: Error) =>
+          logger.warn("failed to activate endpoint (stay inactive for another interval)", {
+            address,
+            interval: formatGoDuration(retryDelayMs),
+            error: error.message,
+          }),
+      );
+    }
+  }
+}
+
+function ignore(): void {}
+
+/** Pipes data and EOF from one socket to the other. An abrupt close of `from` also destroys `to`. */
+function pipe(from: Socket, to: Socket): void {
+  from.pipe(to);
+  from.on("error", () => to.destroy());
+  from.on("close", () => {
+    if (!from.readableEnded) to.destroy();
+  });
+}
+
+function dial({ host, port, address }: Remote): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port, lookup: lookupForSocket, allowHalfOpen: true, noDelay: true });
+    const timer = new IoAwareTimer(connectTimeoutMs, () =>
+      fail(new Error(`timed out connecting to ${address}`)),
+    );
+    const fail = (error: Error) => {
+      timer.cancel();
+      socket.destroy();
+      reject(error);
+    };
+    socket.once("error", fail);
+    socket.once("connect", () => {
+      timer.cancel();
+      socket.off("error", fail);
+      resolve(socket);
+    });
+  });
+}

@@ -1,0 +1,125 @@
+/**
+ * An embedded etcd server for tests and tools:
+ *
+ * await using etcd = await Etcd.start({ memory: true });
+ *     await etcd.client.kv.put("greeting", "hello");
+ *     etcd.endpoint;   // "http://127.0.0.1:41234", for any other client
+ */
+
+import type { EtcdClient } from "../../client/api/etcd-client.ts";
+import type { User } from "../../client/rpc-client.ts";
+import { type Config, ConfigError } from "../../config/config.ts";
+import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
+import type { LogLevel } from "../../lib/logger.ts";
+import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
+import { callbackLogger } from "../callback-logger.ts";
+import { type RunningMember, startMember } from "../member.ts";
+import { inProcessClient } from "./local-channel.ts";
+
+export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
+  /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
+  readonly memory?: boolean;
+  /** URLs to listen on for clients. Default: a free port on the loopback interface. */
+  readonly listenClientUrls?: string | readonly string[];
+  /**
+   * Set this together with `initialCluster` for a multi-member cluster. Without it, the server is a single
+   * member.
+   */
+  readonly listenPeerUrls?: string | readonly string[];
+  /** Receives each server log line as JSON. Without it, nothing is logged. */
+  readonly onLog?: (line: string) => void;
+  readonly logLevel?: LogLevel;
+  /**
+   * Called on a fatal error, after which the server must be closed. The error is also the `cause` of later
+   * call failures.
+   */
+  readonly onFatal?: (error: Error) => void;
+}
+
+const anyPort = "http://127.0.0.1:0";
+
+export class Etcd implements AsyncDisposable {
+  /** The URL for network clients, such as `http://127.0.0.1:PORT`. */
+  readonly endpoint: string;
+  /** An in-process client that bypasses the network. */
+  readonly client: EtcdClient;
+  readonly #server: RunningMember;
+  /** Open clients created by `clientAs`. */
+  readonly #userClients = new Set<EtcdClient>();
+  #closed: Promise<void> | undefined;
+
+  private constructor(server: RunningMember) {
+    this.#server = server;
+    this.endpoint = server.endpoint;
+    this.client = inProcessClient(this.#server, undefined);
+  }
+
+  /**
+   * Starts a server and resolves when it is ready.
+   * @throws ConfigError for invalid options, or a system error.
+   */
+  static async start(options: EtcdOptions = {}): Promise<Etcd> {
+    checkNodeVersion();
+    const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
+    const config = configOf(settings);
+    const logger = callbackLogger(onLog, logLevel);
+    const peers = options.listenPeerUrls !== undefined;
+    const server = await startMember({ config, logger, peers });
+    void server.failed.then(onFatal);
+    await server.started.catch(async (error: unknown) => {
+      await server.stop();
+      throw error;
+    });
+    return new Etcd(server);
+  }
+
+  /**
+   * Returns an in-process client that authenticates as `user`. It is closed with the server unless the caller
+   * closes it first.
+   */
+  clientAs(user: User): EtcdClient {
+    const client = inProcessClient(this.#server, user);
+    this.#userClients.add(client);
+    client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
+    return client;
+  }
+
+  /** Returns the metrics in the Prometheus text format. */
+  metrics(): string {
+    return this.#server.metrics.expose();
+  }
+
+  /** Completes in-flight requests and releases all resources. Idempotent. */
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all([this.client, ...this.#userClients].map((client) => client.close()));
+    await this.#server.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal">): Config {
+  if (memory !== true && settings.dataDir === undefined) {
+    throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
+  }
+  // Such a member must be able to restart itself, which would invalidate its in-process clients.
+  if (settings.sharedLog) {
+    throw new ConfigError(
+      "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",
+    );
+  }
+  const urls = settings.listenClientUrls ?? anyPort;
+  return configFromObject({
+    ...(memory === true ? { storageBackend: "memory" as const } : {}),
+    ...settings,
+    listenClientUrls: urls,
+    advertiseClientUrls: settings.advertiseClientUrls ?? urls,
+  });
+}

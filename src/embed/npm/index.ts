@@ -1,0 +1,13 @@
+/** Public exports of the "etclite" package. */
+import { restoreNames } from "../../client/api/class-names.ts";
+import * as api from "../../client/api/exports.ts";
+import { ConfigError } from "../../config/config.ts";
+import { EtcdCluster } from "../cluster/cluster.ts";
+import { Etcd } from "./etcd.ts";
+
+export * from "../../client/api/exports.ts";
+export type { ClusterUser, EtcdClusterOptions, Grant, MemberStatus } from "../cluster/options.ts";
+export type { EtcdOptions } from "./etcd.ts";
+export { ConfigError, Etcd, EtcdCluster };
+
+restoreNames({ ...api, ConfigError, Etcd, EtcdCluster });

@@ -1,0 +1,171 @@
+/**
+ * A call channel to an embedded server. It invokes the same handlers as the network listeners, without a
+ * socket.
+ */
+
+import { EtcdClient } from "../../client/api/etcd-client.ts";
+import { Hooks } from "../../client/api/hooks.ts";
+import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../../client/call-channel.ts";
+import { ConnectionClosingError } from "../../client/client-error.ts";
+import { RpcClient, type User } from "../../client/rpc-client.ts";
+import { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
+import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
+
+const peer: Peer = { address: "in-process", secure: true };
+
+export interface LocalServer {
+  readonly routes: GrpcRoutes;
+  /** Returns the fatal error that stopped the server, if any. */
+  failure(): Error | undefined;
+}
+
+/** Creates a client for a server in this process. */
+export function inProcessClient(server: LocalServer, user: User | undefined): EtcdClient {
+  return new EtcdClient(new RpcClient(new LocalChannel(server), { user, onRetry: new Hooks({}).onRetry }));
+}
+
+class LocalChannel implements CallChannel {
+  readonly endpoints = ["in-process"];
+  readonly isConnected = true;
+  readonly connectError = undefined;
+  latest: CallChannel["latest"];
+  readonly #server: LocalServer;
+  readonly #calls = new Set<ListenedCall>();
+  #isClosed = false;
+
+  constructor(server: LocalServer) {
+    this.#server = server;
+  }
+
+  async open(path: string, listener: StreamListener, options: CallOptions = {}): Promise<OpenCall> {
+    return this.openNow(path, listener, options);
+  }
+
+  openNow(path: string, listener: StreamListener, options: CallOptions = {}): OpenCall {
+    const { signal, deadlineMs } = options;
+    if (this.#isClosed) throw new ConnectionClosingError();
+    if (signal?.aborted) throw errors.contextCanceled();
+    const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
+    const { routes } = this.#server;
+    const local = new LocalCall(routes, { path, metadata: metadataOf(options), peer, timeoutMs });
+    const onAbort = () => call.abort(errors.contextCanceled());
+    const wrappedListener: StreamListener = {
+      onMessage: (message) => listener.onMessage(message),
+      onEnd: (error, isUnseen) => listener.onEnd(error && this.#withFailure(error), isUnseen),
+    };
+    const call = new ListenedCall(local, wrappedListener, () => {
+      this.#calls.delete(call);
+      signal?.removeEventListener("abort", onAbort);
+    });
+    this.#calls.add(call);
+    signal?.addEventListener("abort", onAbort, { once: true });
+    return call;
+  }
+
+  /** Attaches the fatal error as `cause`, because etcd's "server stopped" error gives no reason. */
+  #withFailure(error: EtcdError): EtcdError {
+    const cause = this.#server.failure();
+    if (cause === undefined || error.reason !== "stopped") return error;
+    return new EtcdError(error.code, error.message, { cause, reason: error.reason });
+  }
+
+  /** No-op: the channel has exactly one server. */
+  setEndpoints(): void {}
+
+  close(): void {
+    this.#isClosed = true;
+    for (const call of [...this.#calls]) {
+      call.abort(new ConnectionClosingError());
+    }
+  }
+}
+
+/** Adapts a `LocalCall` to the listener interface that network calls use. */
+class ListenedCall implements OpenCall {
+  readonly #call: LocalCall;
+  readonly #listener: StreamListener;
+  readonly #onFinished: () => void;
+  /** Resolves when all messages sent so far have reached the handler. */
+  #sent: Promise<void> | undefined;
+  #isFinished = false;
+  #onTake = () => {};
+
+  constructor(call: LocalCall, listener: StreamListener, onFinished: () => void) {
+    this.#call = call;
+    this.#listener = listener;
+    this.#onFinished = onFinished;
+    void this.#deliver();
+  }
+
+  send(message: Uint8Array, isLast = false): void {
+    this.#sent = this.#forward(message, this.#sent);
+    if (isLast) this.halfClose();
+  }
+
+  /**
+   * Delivers a message after the previous one, yielding if the event-loop time budget is spent. Local calls
+   * can complete without I/O, so a loop of calls would otherwise starve the event loop.
+   */
+  async #forward(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
+    if (before) await before;
+    if (systemClock.iterationBudget.isOver()) await new Promise<void>(systemClock.nextIteration);
+    await this.#call.send(message);
+  }
+
+  halfClose(): void {
+    if (this.#sent) void this.#sent.then(() => this.#call.halfClose());
+    else this.#call.halfClose();
+  }
+
+  resume(): void {
+    this.#onTake();
+  }
+
+  cancel(): void {
+    if (this.#isFinished) return;
+    this.#finish();
+    this.#call.cancel();
+  }
+
+  /** Fails the call with `error`, because the channel was closed or the caller's signal was aborted. */
+  abort(error: EtcdError): void {
+    if (this.#isFinished) return;
+    this.cancel();
+    this.#listener.onEnd(error, false);
+  }
+
+  async #deliver(): Promise<void> {
+    let error: EtcdError | undefined;
+    try {
+      for (let parts = await this.#call.next(); parts !== undefined; parts = await this.#call.next()) {
+        if (this.#isFinished) return;
+        // A copy, because the application may modify its bytes and the server may have cached them.
+        if (this.#listener.onMessage(new Uint8Array(joinParts(parts)))) continue;
+        await new Promise<void>((resolve) => {
+          this.#onTake = resolve;
+        });
+      }
+    } catch (cause) {
+      error = EtcdError.from(cause);
+    }
+    if (this.#isFinished) return;
+    this.#finish();
+    this.#listener.onEnd(error, false);
+  }
+
+  #finish(): void {
+    this.#isFinished = true;
+    this.#onFinished();
+  }
+}
+
+function metadataOf({ metadata = [] }: CallOptions): Metadata {
+  const fields = metadata as readonly (readonly [string, string])[];
+  return {
+    get: (name) => fields.find(([known]) => known === name)?.[1],
+    entries: () => fields,
+  };
+}

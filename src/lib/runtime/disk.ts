@@ -1,0 +1,217 @@
+/**
+ * The `Disk` implementation on `node:fs`, which Bun, Node and Deno all provide. How a write becomes durable
+ * depends on the platform.
+ *
+ * Linux: the file is opened a second time with O_DSYNC, so that one `write` is equivalent to `write` plus
+ * `fdatasync` (open(2)). This saves one of two thread pool round trips: 175 us instead of 260 us for a
+ * 352-byte record on ext4. Deno is excluded, because its `fs.write` would block the event loop until the
+ * drive responds, whereas its `fdatasync` runs in a thread. Sector-aligned writes bypass the page cache
+ * (sector-writer.ts).
+ *
+ * Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be, because NTFS
+ * journals metadata.
+ *
+ * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and Deno
+ * (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
+ * power failure (but not a process or kernel crash) can therefore lose acknowledged writes.
+ * `flushesDriveCache` is false in that case, and the server logs a warning.
+ */
+
+import {
+  close,
+  constants,
+  fdatasync,
+  fstat,
+  fsync,
+  ftruncate,
+  mkdir,
+  open,
+  read,
+  readdir,
+  rename,
+  rm,
+  write,
+} from "node:fs";
+import { open as openHandle } from "node:fs/promises";
+import { dirname, resolve } from "node:path";
+import type { Disk, DiskFile, OpenMode } from "../disk.ts";
+import { dropCachedPages } from "./page-cache.ts";
+import { SectorWriter } from "./sector-writer.ts";
+
+/** Owner-only access, because the WAL contains every value. etcd uses the same modes. */
+const fileMode = 0o600;
+const dirMode = 0o700;
+
+/** False if `writeDurably` and `sync` do not flush the drive's write cache (see above). */
+export const flushesDriveCache = !(process.platform === "darwin" && process.versions["bun"] !== undefined);
+
+const writesThrough = process.platform === "linux" && process.versions["deno"] === undefined;
+
+const openFlags: Record<OpenMode, number> = {
+  read: constants.O_RDONLY,
+  write: constants.O_RDWR,
+  create: constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC,
+};
+
+type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
+
+/**
+ * Promisifies a callback-style call. This is several microseconds faster than `node:fs/promises`, which wraps
+ * each file in an object with events and checks.
+ */
+function promisified<T>(call: (callback: Callback<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) => {
+    call((error, value) => {
+      if (error) reject(error);
+      else resolve(value);
+    });
+  });
+}
+
+/** Writes some of `bytes`, starting at `offset`, and resolves to the number of bytes written. */
+export type WriteSome = (bytes: Uint8Array, offset: number, position: number) => Promise<number>;
+
+/** Writes all of `bytes`, continuing after short writes (caused by a signal or a nearly full disk). */
+export async function writeAll(writeSome: WriteSome, bytes: Uint8Array, position: number): Promise<void> {
+  for (let done = 0; done < bytes.length; ) {
+    const count = await writeSome(bytes, done, position + done);
+    // A write of zero bytes without an error would cause an endless loop.
+    if (!(count > 0)) throw Object.assign(new Error("write: no progress"), { code: "EIO" });
+    done += count;
+  }
+}
+
+function writerOf(fd: number): WriteSome {
+  return (bytes, offset, position) =>
+    promisified<number>((done) => write(fd, bytes, offset, bytes.length - offset, position, done));
+}
+
+class NodeFile implements DiskFile {
+  readonly #path: string;
+  readonly #fd: number;
+  /** Opened with O_DSYNC on the first durable write, on platforms that use it. */
+  #durableFd: number | undefined;
+  /** Undefined until the first sector-aligned write; null if direct I/O is not supported. */
+  #sectors: SectorWriter | undefined | null;
+
+  constructor(path: string, fd: number) {
+    this.#path = path;
+    this.#fd = fd;
+  }
+
+  async size(): Promise<number> {
+    return (await promisified<{ size: number }>((done) => fstat(this.#fd, done))).size;
+  }
+
+  async read(into: Uint8Array, position: number): Promise<number> {
+    let total = 0;
+    while (total < into.length) {
+      const count = await promisified<number>((done) =>
+        read(this.#fd, into, total, into.length - total, position + total, done),
+      );
+      if (count === 0) break;
+      total += count;
+    }
+    return total;
+  }
+
+  write(bytes: Uint8Array, position: number): Promise<void> {
+    return writeAll(writerOf(this.#fd), bytes, position);
+  }
+
+  async writeDurably(bytes: Uint8Array, position: number): Promise<void> {
+    if (!writesThrough) {
+      await this.write(bytes, position);
+      await this.sync();
+      return;
+    }
+    if (SectorWriter.takes(bytes, position) && (await this.#writeSectors(bytes, position))) return;
+    this.#durableFd ??= await promisified<number>((done) =>
+      open(this.#path, constants.O_WRONLY | constants.O_DSYNC, done),
+    );
+    await writeAll(writerOf(this.#durableFd), bytes, position);
+  }
+
+  /** Returns false if the caller must fall back to a buffered write. */
+  async #writeSectors(bytes: Uint8Array, position: number): Promise<boolean> {
+    if (this.#sectors === undefined) this.#sectors = (await SectorWriter.open(this.#path)) ?? null;
+    if (this.#sectors === null) return false;
+    if (await this.#sectors.write(bytes, position)) return true;
+    await this.#sectors.close();
+    this.#sectors = null;
+    return false;
+  }
+
+  async sync(): Promise<void> {
+    await promisified<void>((done) =>
+      fdatasync(this.#fd, done as (error: NodeJS.ErrnoException | null) => void),
+    );
+  }
+
+  async truncate(sizeBytes: number): Promise<void> {
+    await promisified<void>((done) =>
+      ftruncate(this.#fd, sizeBytes, done as (error: NodeJS.ErrnoException | null) => void),
+    );
+  }
+
+  async close(): Promise<void> {
+    await this.#sectors?.close();
+    this.#sectors = null;
+    const fds = this.#durableFd === undefined ? [this.#fd] : [this.#durableFd, this.#fd];
+    this.#durableFd = undefined;
+    for (const fd of fds) {
+      await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
+    }
+  }
+}
+
+async function syncDir(dir: string): Promise<void> {
+  if (process.platform === "win32") return;
+  const fd = await promisified<number>((done) => open(dir, constants.O_RDONLY, done));
+  try {
+    await promisified<void>((done) => fsync(fd, done as (error: NodeJS.ErrnoException | null) => void));
+  } finally {
+    await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
+  }
+}
+
+/**
+ * Creates a directory durably. A directory entry is durable only once its parent is synced, so the parent of
+ * every new directory is synced. The parent of an existing directory is synced too, in case its creator was
+ * killed before doing so.
+ */
+async function makeDir(dir: string): Promise<void> {
+  const first = await promisified<string | undefined>((done) =>
+    mkdir(dir, { recursive: true, mode: dirMode }, done),
+  );
+  if (first === undefined) {
+    // A user who did not create the directory may lack permission to open its parent.
+    await syncDir(dirname(resolve(dir))).catch(() => {});
+    return;
+  }
+  const top = dirname(resolve(first));
+  for (let above = dirname(resolve(dir)); ; above = dirname(above)) {
+    await syncDir(above);
+    if (above === top || above === dirname(above)) return;
+  }
+}
+
+export const nodeDisk: Disk = {
+  list: (dir) => promisified<string[]>((done) => readdir(dir, done)),
+  makeDir,
+  open: async (path, mode) =>
+    new NodeFile(path, await promisified<number>((done) => open(path, openFlags[mode], fileMode, done))),
+  rename: async (from, to) => {
+    await promisified<void>((done) =>
+      rename(from, to, done as (error: NodeJS.ErrnoException | null) => void),
+    );
+  },
+  remove: async (path) => {
+    await promisified<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
+  },
+  syncDir,
+  async dropCache(path, from) {
+    const file = await openHandle(path, "r");
+    await dropCachedPages(file, from).finally(() => file.close());
+  },
+};

@@ -1,0 +1,100 @@
+/**
+ * Keeps garbage from pushing the process over its memory limit. The runtime schedules collections by the size of
+ * the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does nothing.
+ */
+import { readFileSync } from "node:fs";
+import type { Clock } from "../clock.ts";
+import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
+
+/** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
+const allocatedBytesPerMs = 512 * 1024;
+const pollIntervalMsMin = 10;
+const pollIntervalMsMax = 10_000;
+/** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
+const growthFraction = 1 / 64;
+/** A collection is effective if it frees this fraction of the limit. */
+const effectiveFraction = 1 / 16;
+/** Blocking collections that are not effective take at most this fraction of the time. */
+const blockingFractionMax = 1 / 2;
+
+export interface PressureLimits {
+  readonly limitBytes: number;
+  /** Above this, collections run concurrently. They block from a third of the way between this, or the live data, and the limit. */
+  readonly collectAboveBytes: number;
+}
+
+export interface ProcessMemory {
+  /** Resident memory that the kernel cannot drop and read back from a file. */
+  anonymousBytes(): number;
+  collectSoon(): void;
+  collectNow(): void;
+}
+
+/** This process's memory, or undefined if the runtime cannot force a collection. */
+export const processMemory: ProcessMemory | undefined = canCollect
+  ? { anonymousBytes, collectSoon, collectNow }
+  : undefined;
+
+/** The polls of the running `collectUnderPressure` calls. */
+const polls = new Set<() => void>();
+const bytesPerPoll = 2 * 1024 * 1024;
+let unpolledBytes = 0;
+
+/** Reports bytes that will soon be garbage. One event-loop iteration can read a thousand sockets before any timer runs. */
+export function noteGarbage(bytes: number): void {
+  unpolledBytes += bytes;
+  if (unpolledBytes < bytesPerPoll) return;
+  unpolledBytes = 0;
+  for (const poll of polls) poll();
+}
+
+/** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
+export function collectUnderPressure(
+  { limitBytes, collectAboveBytes }: PressureLimits,
+  memory: ProcessMemory,
+  clock: Pick<Clock, "after" | "monotonicMs">,
+): { stop(): void } {
+  const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
+  let blockAboveBytes = thresholdOver(collectAboveBytes);
+  let blockFromMs = 0;
+  /** The lowest use since the last collection. */
+  let lowestBytes = 0;
+  let timer = clock.after(pollIntervalMsMin, poll);
+  polls.add(poll);
+  function poll(): void {
+    timer.cancel();
+    const usedBytes = memory.anonymousBytes();
+    const startMs = clock.monotonicMs();
+    lowestBytes = Math.min(lowestBytes, usedBytes);
+    blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
+    const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
+    if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
+      memory.collectNow();
+      lowestBytes = memory.anonymousBytes();
+      // Live data just above the threshold would otherwise block the event loop many times a second, for nothing.
+      blockAboveBytes = thresholdOver(Math.min(Math.max(collectAboveBytes, lowestBytes), limitBytes));
+      // After an effective collection, a delay would only let new garbage exceed the limit.
+      const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;
+      if (!isEffective) blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
+    } else if (hasGrown && usedBytes > collectAboveBytes) {
+      lowestBytes = usedBytes;
+      memory.collectSoon();
+    }
+    const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
+    timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), poll);
+  }
+  return {
+    stop() {
+      polls.delete(poll);
+      timer.cancel();
+    },
+  };
+}
+
+function anonymousBytes(): number {
+  try {
+    return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))![1]) * 1024;
+  } catch {
+    return process.memoryUsage.rss();
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * A file that is written once, sequentially, and not read again soon, such as a backup.
+ *
+ * Large files use direct I/O (O_DIRECT), which leaves the page cache to other data and needs a quarter of the
+ * CPU time: writing and syncing 16 MiB on ext4 takes 6 ms instead of 26 ms. Linux requires block alignment
+ * for it, in the file and in memory. If the file system does not support it (tmpfs, some network mounts), the
+ * kernel rejects the entire call, and the write falls back to the page cache.
+ */
+import { close, constants, open, write } from "node:fs";
+import type { DiskFile } from "../disk.ts";
+import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
+import { nodeDisk } from "./disk.ts";
+
+/** The largest block size of any drive. */
+const blockBytes = 4096;
+/** Size of the write buffer, in 64 KiB WebAssembly pages. */
+const pages = 16;
+/** Smaller files do not justify allocating the buffer. */
+const largeBytes = 256 * 1024;
+
+/** On Deno, `fs.write` would block the event loop until the drive responds. */
+const canUseDirectIo = process.platform === "linux" && process.versions["deno"] === undefined;
+
+/** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
+let spareMemory: Uint8Array | undefined;
+
+interface Direct {
+  readonly fd: number;
+  /** Aligned buffer for the next write. */
+  readonly memory: Uint8Array;
+}
+
+export class NewFile {
+  readonly #file: DiskFile;
+  readonly #direct: Direct | undefined;
+  #bufferedBytes = 0;
+  /** File offset of the next write. */
+  #position = 0;
+
+  private constructor(file: DiskFile, direct: Direct | undefined) {
+    this.#file = file;
+    this.#direct = direct;
+  }
+
+  /** Creates the file, or truncates an existing one. Like all methods, rejects with `node:fs` errors. */
+  static async create(path: string, expectedBytes: number): Promise<NewFile> {
+    const file = await nodeDisk.open(path, "create");
+    return new NewFile(
+      file,
+      canUseDirectIo && expectedBytes >= largeBytes ? await openDirect(path) : undefined,
+    );
+  }
+
+  /** Appends bytes. Calls must not overlap. */
+  async add(bytes: Uint8Array): Promise<void> {
+    if (this.#direct === undefined) {
+      await this.#file.write(bytes, this.#position);
+      this.#position += bytes.length;
+      return;
+    }
+    const { memory } = this.#direct;
+    let taken = await this.#writeInPlace(this.#direct, bytes);
+    while (taken < bytes.length) {
+      const part = bytes.subarray(taken, taken + memory.length - this.#bufferedBytes);
+      memory.set(part, this.#bufferedBytes);
+      this.#bufferedBytes += part.length;
+      taken += part.length;
+      if (this.#bufferedBytes === memory.length) await this.#flushBuffer(this.#direct);
+    }
+  }
+
+  /**
+   * Writes the complete blocks of a large aligned array without copying. Returns the number of bytes written,
+   * which may be 0.
+   */
+  async #writeInPlace({ fd }: Direct, bytes: Uint8Array): Promise<number> {
+    const isAligned =
+      largeArraysAreAligned && bytes.length >= pageBytes && bytes.byteOffset % blockBytes === 0;
+    if (!isAligned || this.#bufferedBytes > 0) return 0;
+    const written = await writeBlocks(fd, bytes, bytes.length - (bytes.length % blockBytes), this.#position);
+    this.#position += written;
+    return written;
+  }
+
+  /** Resolves when the file's contents are durable. Nothing may be appended afterwards. */
+  async finish(): Promise<void> {
+    if (this.#direct !== undefined) await this.#flushBuffer(this.#direct);
+    await this.#file.sync();
+  }
+
+  async #flushBuffer({ fd, memory }: Direct): Promise<void> {
+    const alignedBytes = this.#bufferedBytes - (this.#bufferedBytes % blockBytes);
+    const written = alignedBytes === 0 ? 0 : await writeBlocks(fd, memory, alignedBytes, this.#position);
+    if (written < this.#bufferedBytes) {
+      await this.#file.write(memory.subarray(written, this.#bufferedBytes), this.#position + written);
+    }
+    this.#position += this.#bufferedBytes;
+    this.#bufferedBytes = 0;
+  }
+
+  async close(): Promise<void> {
+    if (this.#direct !== undefined) {
+      const { fd, memory } = this.#direct;
+      await new Promise<void>((resolve) => close(fd, () => resolve()));
+      spareMemory = memory;
+    }
+    await this.#file.close();
+  }
+}
+
+/** Resolves to undefined if direct I/O is unavailable. */
+function openDirect(path: string): Promise<Direct | undefined> {
+  const memory = spareMemory ?? alignedMemory(pages);
+  spareMemory = undefined;
+  if (memory === undefined) return Promise.resolve(undefined);
+  return new Promise((resolve) => {
+    open(path, constants.O_WRONLY | constants.O_DIRECT, (error, fd) =>
+      resolve(error ? undefined : { fd, memory }),
+    );
+  });
+}
+
+/** Resolves to the number of bytes written, rounded down to complete blocks. */
+function writeBlocks(fd: number, memory: Uint8Array, bytes: number, position: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    write(fd, memory, 0, bytes, position, (error, count) => {
+      if (error && error.code !== "EINVAL") reject(error);
+      else resolve(error ? 0 : count - (count % blockBytes));
+    });
+  });
+}

@@ -1,0 +1,31 @@
+/** Selects and loads the SQLite driver of the current runtime. */
+import type { SqliteDriver, SqliteDriverName } from "./sqlite.ts";
+
+/**
+ * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/storage/backend/DESIGN.md compares it
+ * with node:sqlite), otherwise node:sqlite, or better-sqlite3 on Node before 22.13.
+ * @throws Error if no driver is available.
+ */
+export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDriver> {
+  if (name !== undefined) return await load(name);
+  if ("bun" in process.versions) return await load("bun:sqlite");
+  for (const candidate of ["node:sqlite", "better-sqlite3"] as const) {
+    try {
+      return await load(candidate);
+    } catch {
+      // Try the next driver.
+    }
+  }
+  throw new Error("no SQLite driver: use Node 22.13 or newer, Bun or Deno, or install better-sqlite3");
+}
+
+async function load(name: SqliteDriverName): Promise<SqliteDriver> {
+  switch (name) {
+    case "bun:sqlite":
+      return (await import("./sqlite-bun.ts")).openDriver();
+    case "node:sqlite":
+      return (await import("./sqlite-node.ts")).openDriver();
+    case "better-sqlite3":
+      return (await import("./sqlite-better.ts")).openDriver();
+  }
+}

@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { startLeanWorker } from "./start-worker.ts";
+
+describe("startLeanWorker", () => {
+  it("reports an uncaught error and the exit of the thread", async () => {
+    const worker = startLeanWorker("storage/backend/sqlite/worker.ts");
+    const failed = new Promise((resolve) => worker.on("error", resolve));
+    const exited = new Promise((resolve) => worker.on("exit", resolve));
+    // The worker expects an object, and throws.
+    worker.postMessage(1);
+    assert.ok((await failed) instanceof Error);
+    await exited;
+    await worker.terminate();
+  });
+});

@@ -1,0 +1,145 @@
+/**
+ * Converts an etcd data directory in place when a server starts on it. etcd's files are not moved, because
+ * its directories may be symlinks or mount points. etclite's files are created next to them (data-paths.ts),
+ * and etcd's database is then renamed.
+ *
+ * member/snap/db             etcd's database   ->  db.etcd
+ *     member/snap/db.notice      the guard file    ->  db
+ *     member/snap/db.importing   exists while etclite's files may be incomplete
+ *
+ * Renaming the guard file to `db` is the commit point. A crash before it leaves files that etcd ignores and
+ * the next start removes. A crash after it leaves a complete conversion.
+ */
+import { link, rm, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { isFileLocked } from "../../lib/runtime/file-lock.ts";
+import { etcliteSubdir, resolveDataPaths } from "./data-paths.ts";
+import {
+  databaseIn,
+  importMarker,
+  isBeingAdopted,
+  isEtcdMember,
+  tempGuardPath,
+  writeTempGuardFile,
+} from "./etcd-guard-file.ts";
+import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
+import { checkDiskSpaceForImport } from "./import-space.ts";
+import { idFileOfWal } from "./wal-binding.ts";
+
+interface Takeover {
+  readonly from: EtcdPaths;
+  /** The parent directory of etclite's backends. Created unless it is `member`. */
+  readonly stores: string;
+  /** The directory to create for etclite's WAL. */
+  readonly log: string;
+}
+
+/**
+ * Converts the directory if it holds etcd's data. `walDir` is the value of `--wal-dir`, if set. The caller
+ * must hold the lock on `member`.
+ * @throws Error if the conversion fails; the directory is then still usable by etcd.
+ */
+export async function adoptEtcdDataDir(
+  dataDir: string,
+  walDir: string | undefined,
+  logger: Logger,
+): Promise<void> {
+  const member = join(dataDir, "member");
+  const { stores, log } = await resolveDataPaths(dataDir, walDir);
+  const takeover: Takeover = {
+    from: { member, wal: walDir ?? join(member, "wal") },
+    stores,
+    // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
+    log: walDir === undefined ? log : etcliteSubdir(walDir),
+  };
+  if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
+  if (!(await isEtcdMember(member))) return;
+  const hasEtcliteData = (await exists(join(stores, "store"))) || (await exists(takeover.log));
+  // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
+  const from = hasEtcliteData && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
+  if (await isUnused(from)) {
+    const path = await replaceDatabase(databaseIn(member));
+    logger.info("moved aside the database of an incomplete etcd bootstrap", { path });
+  } else if (hasEtcliteData) {
+    // Importing etcd's data would hide the existing etclite data.
+    throw new Error(
+      `${member} contains data of both etclite (${join(stores, "store")}, ${log}) and etcd ` +
+        `(${databaseIn(member)}, ${from.wal}): move away the data that should not be used`,
+    );
+  } else await takeOver(takeover, logger);
+}
+
+async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
+  const { from, stores, log } = takeover;
+  const database = databaseIn(from.member);
+  const store = join(stores, "store");
+  await checkDiskSpaceForImport({ database, store, log });
+  let preserved: string;
+  try {
+    await (await nodeDisk.open(importMarker(from.member), "create")).close();
+    await nodeDisk.syncDir(dirname(database));
+    await nodeDisk.makeDir(stores);
+    await importEtcd(from, { store, log }, logger);
+    await nodeDisk.syncDir(stores);
+    if (await isFileLocked(database)) throw new Error(`etcd was started on ${database} during the import`);
+    preserved = await replaceDatabase(database);
+  } catch (error) {
+    await finalizeTakeover(takeover).catch(() => {});
+    throw error;
+  }
+  await finalizeTakeover(takeover);
+  logger.info("kept the original", { database: preserved, "wal-dir": from.wal });
+}
+
+/**
+ * Cleans up after a conversion, whichever step it reached. The new files are kept only if the conversion was
+ * committed.
+ */
+async function finalizeTakeover({ from: { member }, stores, log }: Takeover): Promise<void> {
+  const database = databaseIn(member);
+  const guardFile = tempGuardPath(database);
+  // Without hard links, `db` is briefly absent between two renames. The import is complete at that point.
+  const isCommitted = (await exists(database)) ? !(await isEtcdMember(member)) : await exists(guardFile);
+  if (!isCommitted) {
+    for (const path of [log, stores === member ? join(stores, "store") : stores, guardFile]) {
+      if (!(await exists(path))) continue;
+      // A server has used this WAL, so it is not the leftover of an import: another data directory shares --wal-dir.
+      if (path === log && (await exists(idFileOfWal(log)))) continue;
+      await rm(path, { recursive: true, force: true });
+      // Sync before removing the marker. Without the marker, leftovers would be mistaken for valid etclite
+      // data.
+      await nodeDisk.syncDir(dirname(path));
+    }
+  }
+  await nodeDisk.remove(importMarker(member));
+  await nodeDisk.syncDir(dirname(database));
+}
+
+/** Atomically replaces etcd's database with the guard file, and returns the database's new path. */
+async function replaceDatabase(database: string): Promise<string> {
+  const guardFile = await writeTempGuardFile(database);
+  const preserved = await preserveDatabase(database);
+  await nodeDisk.rename(guardFile, database);
+  await nodeDisk.syncDir(dirname(database));
+  return preserved;
+}
+
+/**
+ * Hard-links the database to an unused name and returns that path. Falls back to renaming if hard links are
+ * unsupported.
+ */
+async function preserveDatabase(database: string): Promise<string> {
+  const { ino } = await stat(database, { bigint: true });
+  for (let number = 1; ; number++) {
+    const name = number === 1 ? `${database}.etcd` : `${database}.etcd.${number}`;
+    const other = await stat(name, { bigint: true }).catch(() => undefined);
+    // An earlier attempt may already have created the link.
+    if (other?.ino === ino) return name;
+    if (other !== undefined) continue;
+    await link(database, name).catch(() => nodeDisk.rename(database, name));
+    return name;
+  }
+}

@@ -1,0 +1,61 @@
+/** Creates a backend from an etcd database file. */
+import { join } from "node:path";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { type Imported, type ImportOptions, importDatabase } from "../../state/snapshot/import-database.ts";
+import { openBackend } from "../../storage/backend/open.ts";
+import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+
+/** An import is reported if the backend exceeds both this multiple of etcd's database and `warnBytesMin`. */
+const warnRatio = 1.2;
+const warnBytesMin = 1024 * 1024;
+
+/**
+ * Creates `dir` and imports `file`. The result is durable when this resolves. Warns through `logger` if the data
+ * takes more of the quota than it did in etcd.
+ */
+export async function createBackendFromFile(
+  dir: string,
+  file: DatabaseFile,
+  options: ImportOptions,
+  logger?: Logger,
+): Promise<Imported> {
+  const backend = await openBackend({
+    kind: "sqlite",
+    dir,
+    // The backend is not used until it is complete, so one final sync is enough.
+    sync: false,
+    isBulkLoad: true,
+  });
+  let imported: Imported;
+  try {
+    imported = await importDatabase(file, backend, options);
+  } finally {
+    await backend.close();
+  }
+  await syncFiles(dir);
+  const { totalBytes } = backend.sizes();
+  if (totalBytes > Math.max(warnRatio * file.bytes, warnBytesMin)) {
+    const ratio = (totalBytes / file.bytes).toFixed(1);
+    logger?.warn(
+      "the data takes more space than in etcd's format, as long or leased keys with small values do",
+      {
+        "etcd-size": humanBytes(file.bytes),
+        size: humanBytes(totalBytes),
+        advice: `multiply etcd's --quota-backend-bytes by ${ratio} to store as much as etcd could`,
+      },
+    );
+  }
+  return imported;
+}
+
+/** Syncs the files of a closed backend that was written without fsync. */
+export async function syncFiles(dir: string): Promise<void> {
+  for (const name of await nodeDisk.list(dir)) {
+    const file = await nodeDisk.open(join(dir, name), "write");
+    await file.sync();
+    await file.close();
+  }
+  await nodeDisk.syncDir(dir);
+}

@@ -1,0 +1,46 @@
+/** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
+import { access, constants, stat } from "node:fs/promises";
+import type { Logger } from "../../lib/logger.ts";
+import { describeAccessError } from "../../lib/runtime/access-error.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+
+/** Owner-only access, as in etcd. */
+export const dirMode = 0o700;
+
+/**
+ * Creates the directory if it does not exist.
+ * @throws Error naming the operation that failed and the path.
+ */
+export async function ensureAccessibleDir(
+  what: "data" | "member",
+  dir: string,
+  logger: Logger,
+): Promise<void> {
+  const accessError = (operation: string, path: string, cause: unknown) =>
+    new Error(`cannot access ${what} directory: ${operation} ${path}: ${describeAccessError(cause)}`, {
+      cause,
+    });
+  const found = await stat(dir).catch(() => undefined);
+  if (found && !found.isDirectory()) throw accessError("open", dir, { code: "ENOTDIR" });
+  await nodeDisk.makeDir(dir).catch((cause) => {
+    throw accessError("mkdir", dir, cause);
+  });
+  await access(dir, constants.W_OK | constants.X_OK).catch((cause) => {
+    throw accessError("open", dir, cause);
+  });
+  if (found) warnOnPermissions(dir, found.mode, logger);
+}
+
+/** Warns if the mode is not 0700. Skipped on Windows, which has no POSIX permissions. */
+function warnOnPermissions(dir: string, mode: number, logger: Logger): void {
+  const permissions = mode & 0o777;
+  if (process.platform === "win32" || permissions === dirMode) return;
+  logger.at("datadir").warn("check file permission", {
+    error:
+      `directory "${dir}" exist, but the permission is "${symbolic(permissions)}". ` +
+      'The recommended permission is "-rwx------" to prevent possible unprivileged access to the data',
+  });
+}
+
+const symbolic = (mode: number): string =>
+  `d${[6, 3, 0].map((shift) => [4, 2, 1].map((bit, at) => ((mode >> shift) & bit ? "rwx"[at] : "-")).join("")).join("")}`;

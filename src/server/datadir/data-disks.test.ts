@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { preallocate } from "../../lib/runtime/preallocate.ts";
+import { dataDisksOf, reserveName } from "./data-disks.ts";
+
+const dir = mkdtempSync(join(tmpdir(), "etclite-disks-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
+
+const MiB = 1024 * 1024;
+const running = { aborted: false };
+/** Returns the allocated size. Windows does not report it, so the file size is used there. */
+const takenBytes = (path: string) =>
+  process.platform === "win32" ? statSync(path).size : statSync(path).blocks * 512;
+
+describe("a data disk", () => {
+  it("allocates a reserve that can be released partly or completely", async () => {
+    // The WAL directory does not exist before the first start.
+    const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "log") });
+    assert.equal(disks.length, 1);
+    const disk = disks[0]!;
+    const space = await disk.space();
+    assert.ok(space !== undefined && space.availableBytes > 0 && space.availableBytes <= space.totalBytes);
+    assert.ok(disk.reserveBytes > 0 && disk.reserveBytes <= 64 * MiB);
+    assert.equal(await disk.reservedBytes(), undefined);
+    assert.equal(await disk.createReserve(running), true);
+    const path = join(dir, reserveName);
+    assert.ok(takenBytes(path) >= disk.reserveBytes, `${takenBytes(path)} bytes`);
+    assert.equal(await disk.reservedBytes(), disk.reserveBytes);
+    await disk.shrinkReserve(MiB);
+    assert.equal(await disk.reservedBytes(), MiB);
+    assert.ok(takenBytes(path) < 2 * MiB);
+    await disk.shrinkReserve(0);
+    // An empty file remains, to record that a reserve existed.
+    assert.deepEqual([await disk.reservedBytes(), takenBytes(path)], [0, 0]);
+    rmSync(path);
+  });
+
+  it("does not count a sparse file as a reserve", { timeout: 60_000 }, async () => {
+    const [disk] = await dataDisksOf({ stores: dir, log: dir });
+    const path = join(dir, reserveName);
+    writeFileSync(path, "");
+    truncateSync(path, disk!.reserveBytes);
+    const isHole = takenBytes(path) === 0;
+    assert.equal(await disk!.reservedBytes(), isHole ? 0 : disk!.reserveBytes);
+    rmSync(path);
+  });
+
+  it("leaves no reserve file if allocation is aborted", async () => {
+    const [disk] = await dataDisksOf({ stores: dir, log: dir });
+    await disk!.createReserve({ aborted: true });
+    assert.deepEqual(readdirSync(dir), []);
+  });
+});
+
+it("preallocation allocates disk blocks", async () => {
+  const path = join(dir, "blocks");
+  await preallocate(path, 3 * MiB + 5, running);
+  assert.equal(statSync(path).size, 3 * MiB + 5);
+  assert.ok(takenBytes(path) >= 3 * MiB);
+});

@@ -1,0 +1,64 @@
+/**
+ * The disks that hold a data directory. Each has a `reserve` file, next to the backend or the WAL, that is
+ * released when the disk fills up.
+ */
+import { rename, rm, stat, truncate } from "node:fs/promises";
+import { join } from "node:path";
+import { diskSpace } from "../../lib/runtime/disk-space.ts";
+import { existingDir } from "../../lib/runtime/exists.ts";
+import { preallocate } from "../../lib/runtime/preallocate.ts";
+import type { DataDisk } from "../../state/store/disk-space-monitor.ts";
+import type { DataPaths } from "./data-paths.ts";
+
+export const reserveName = "reserve";
+
+/** Enough to flush in-memory state and checkpoint SQLite's WAL. */
+const reserveBytesMax = 64 * 1024 * 1024;
+/** Fraction of the disk to reserve when that is less than `reserveBytesMax`. */
+const reserveFraction = 1 / 16;
+
+/** Returns one entry per distinct device. The backend directory must exist; the WAL directory need not. */
+export async function dataDisksOf({ stores, log }: DataPaths): Promise<DataDisk[]> {
+  const logDir = await existingDir(log);
+  const isSameDevice = (await stat(stores)).dev === (await stat(logDir)).dev;
+  return Promise.all((isSameDevice ? [stores] : [stores, logDir]).map(openDisk));
+}
+
+async function openDisk(dir: string): Promise<DataDisk> {
+  const path = join(dir, reserveName);
+  const tempPath = `${path}.tmp`;
+  const { totalBytes } = (await diskSpace(dir).catch(() => undefined)) ?? {
+    totalBytes: Number.POSITIVE_INFINITY,
+  };
+  const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reserveFraction));
+  return {
+    dir,
+    reserveBytes,
+    space: () => diskSpace(dir),
+    async reservedBytes() {
+      const found = await stat(path).catch(() => undefined);
+      if (found === undefined) return undefined;
+      // In a copied data directory the file may be sparse, and then reserves nothing.
+      return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
+    },
+    async createReserve(signal) {
+      try {
+        await preallocate(tempPath, reserveBytes, signal);
+        if (!signal.aborted) await rename(tempPath, path);
+        return true;
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
+        return false;
+      } finally {
+        await rm(tempPath, { force: true });
+      }
+    },
+    async shrinkReserve(toBytes) {
+      await rm(tempPath, { force: true });
+      const found = await stat(path).catch(() => undefined);
+      // Truncate instead of deleting: an empty file records that a reserve existed.
+      if (found !== undefined && found.size > toBytes) await truncate(path, Math.floor(toBytes));
+    },
+  };
+}

@@ -1,0 +1,91 @@
+/**
+ * The guard file: a text file at `member/snap/db`, where etcd expects its database. etcd fails to start on it
+ * and leaves it unchanged. Without it, etcd would treat the directory as new and silently serve an empty
+ * store.
+ */
+import { join } from "node:path";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+
+const guardText = new TextEncoder().encode(`This is an etclite data directory. etcd cannot use it.
+
+This file occupies the path of etcd's database, so that etcd fails to start here instead of serving an empty store.
+etclite keeps its data in "store" and "log". A failed etcd start does not affect that data.
+
+To migrate the current data to etcd, stop etclite and export it:
+
+    etclite utl export --to-etcd NEW-DIRECTORY --data-dir THIS-DIRECTORY
+
+Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For etcd versions
+before 3.7, first read "Back to etcd (rollback)" in etclite's docs/operations/migrating-from-etcd.md.
+
+If this directory was migrated from etcd, the original database is db.etcd, next to this file, and etcd's WAL is unchanged.
+They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose
+entries that it has acknowledged. To revert a single-member cluster, move "store" and "log" elsewhere (with --wal-dir, the
+WAL is the subdirectory "etclite" there), rename db.etcd to db, and start etcd as before.
+`);
+
+/** Larger than any guard file and smaller than any database, which has at least four pages. */
+const guardBytesMax = 8192;
+
+/** Returns the path of etcd's database, which is also the path of the guard file. */
+export const databaseIn = (member: string): string => join(member, "snap", "db");
+
+/** Returns true if this `member` directory contains an etcd database. */
+export async function isEtcdMember(member: string): Promise<boolean> {
+  const path = databaseIn(member);
+  return (await exists(path)) && !(await isGuardFile(path));
+}
+
+/** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
+export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;
+
+/** Returns true if an in-place conversion was started and has not finished. */
+export const isBeingAdopted = (member: string): Promise<boolean> => exists(importMarker(member));
+
+/**
+ * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
+ * slightly corrupt guard file.
+ */
+async function isGuardFile(path: string): Promise<boolean> {
+  const head = await readHead(path, guardBytesMax);
+  return head.length < guardBytesMax && head.subarray(0, 8).some((byte) => byte !== 0);
+}
+
+async function readHead(path: string, length: number): Promise<Uint8Array> {
+  const file = await nodeDisk.open(path, "read");
+  try {
+    const bytes = new Uint8Array(length);
+    return bytes.subarray(0, await file.read(bytes, 0));
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * Durably writes the guard file into a `member` directory that has no etcd database. Does nothing if an
+ * intact one exists.
+ */
+export async function writeEtcdGuardFile(member: string, text = guardText): Promise<void> {
+  const path = databaseIn(member);
+  if ((await exists(path)) && Buffer.compare(await readHead(path, guardBytesMax), text) === 0) return;
+  await nodeDisk.makeDir(join(member, "snap"));
+  await nodeDisk.rename(await writeTempGuardFile(path, text), path);
+  await nodeDisk.syncDir(join(member, "snap"));
+}
+
+/** Returns the temporary path of the guard file before it replaces the database. */
+export const tempGuardPath = (path: string): string => `${path}.notice`;
+
+/** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
+export async function writeTempGuardFile(path: string, text = guardText): Promise<string> {
+  const tempPath = tempGuardPath(path);
+  const file = await nodeDisk.open(tempPath, "create");
+  try {
+    await file.write(text, 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  return tempPath;
+}

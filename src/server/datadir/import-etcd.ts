@@ -1,0 +1,238 @@
+/**
+ * Converts a data directory of etcd 3.4 or later: the database becomes the backend, and the unapplied entries
+ * become etclite's WAL. The member keeps its identity and can rejoin its cluster.
+ */
+import { stat } from "node:fs/promises";
+import { join } from "node:path";
+import { decodeLogMetadata } from "../../codec/log-metadata.ts";
+import type { ConfState, Entry, HardState } from "../../codec/raftpb/entry.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { isFileLocked } from "../../lib/runtime/file-lock.ts";
+import { decodeUtf8 } from "../../lib/utf8.ts";
+import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../lib/versions.ts";
+import { membershipBuckets } from "../../state/membership/cluster.ts";
+import {
+  confStateFromJson,
+  confStateKey,
+  confStateRow,
+  metaBucket,
+} from "../../state/membership/conf-state-row.ts";
+import { formatId } from "../../state/membership/member.ts";
+import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
+import { checkStorageVersion, readPosition } from "../../state/snapshot/file-position.ts";
+import { readFileRow } from "../../state/snapshot/file-rows.ts";
+import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { readBuckets } from "../../storage/bbolt/read-rows.ts";
+import { type EtcdLog, readEtcdLog } from "../../storage/etcd-wal/read-log.ts";
+import { latestSnapshot } from "../../storage/etcd-wal/snapshot-file.ts";
+import { createBackendFromFile } from "./create-backend.ts";
+import { createWal } from "./create-wal.ts";
+import { concernsMembers, replayMembers } from "./replay-members.ts";
+
+export interface EtcdPaths {
+  /** etcd's `member` directory. */
+  readonly member: string;
+  /** etcd's `member/wal`, or the value of `--wal-dir`. */
+  readonly wal: string;
+}
+
+export interface ImportPaths {
+  readonly store: string;
+  readonly log: string;
+}
+
+/**
+ * Returns true if etcd created this directory but failed before it became a member: there is no WAL and
+ * nothing was applied.
+ */
+export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
+  if (await hasLog(wal)) return false;
+  const path = join(member, "snap", "db");
+  if (await isFileLocked(path)) return false;
+  // etcd was killed before it wrote the first pages.
+  if ((await stat(path)).size === 0) return true;
+  const file = await DatabaseFile.open(nodeDisk, path);
+  try {
+    return (await readFileRow(file, metaBucket, "consistent_index")) === undefined;
+  } finally {
+    await file.close();
+  }
+}
+
+async function hasLog(wal: string): Promise<boolean> {
+  const names = (await exists(wal)) ? await nodeDisk.list(wal) : [];
+  return names.some((name) => name.endsWith(".wal"));
+}
+
+/**
+ * Imports etcd's data without modifying it. The result is durable when this resolves.
+ * @throws Error if etcd's directory is in use, incomplete or inconsistent.
+ */
+export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
+  const databasePath = join(from.member, "snap", "db");
+  if (await isFileLocked(databasePath)) {
+    throw new Error(`${databasePath} is in use: stop etcd first`);
+  }
+  if (!(await hasLog(from.wal))) {
+    throw new Error(
+      `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
+    );
+  }
+  logger.info("importing etcd data directory", { database: databasePath, "wal-dir": from.wal });
+  const { file, confState, options, log } = await openSource(from, databasePath, logger);
+  try {
+    await checkClusterVersion({ file, options, confState, log });
+    const imported = await createBackendFromFile(to.store, file, options, logger);
+    if (imported.index === 0 && imported.versions > 0)
+      throw new Error(`${file.path} has keys but no consistent index`);
+    const entries = entriesAfter(imported, log, from.wal);
+    const { nodeId, clusterId } = decodeLogMetadata(log.metadata);
+    if (imported.index > 0) checkSameMember(nodeId, confState, log);
+    await createWal(to.log, {
+      metadata: log.metadata,
+      snapshot: imported.index === 0 ? undefined : { index: imported.index, term: imported.term, confState },
+      entries,
+      hardState: hardStateOf(imported, log),
+    });
+    if (imported.ignoredBuckets.length > 0)
+      logger.warn("ignored unknown buckets", { buckets: imported.ignoredBuckets });
+    logger.info("imported etcd data directory", {
+      "local-member-id": formatId(nodeId),
+      "cluster-id": formatId(clusterId),
+      revision: imported.revision,
+      "compact-revision": imported.compactRevision,
+      versions: imported.versions,
+      "applied-index": imported.index,
+      "entries-after-it": entries.length,
+    });
+  } finally {
+    await file.close();
+  }
+}
+
+/** An etcd database and the WAL entries that follow it. */
+interface Source {
+  readonly file: DatabaseFile;
+  /** The database's applied position, and any rows to override. */
+  readonly options: ImportOptions & { readonly index: RaftIndex };
+  /** The Raft configuration at that position. */
+  readonly confState: ConfState;
+  readonly log: EtcdLog;
+}
+
+/**
+ * Opens the database and the WAL. If etcd crashed after receiving a leader's snapshot but before installing
+ * it, the WAL records the snapshot and its `.snap.db` file is used instead.
+ */
+async function openSource(from: EtcdPaths, databasePath: string, logger: Logger): Promise<Source> {
+  const source = await openDatabase(from, databasePath, 0 as RaftIndex, logger);
+  const { file, options, log } = source;
+  const commit = log.hardState?.commit ?? 0;
+  const received = log.snapshots.findLast((record) => record.index > options.index && record.index <= commit);
+  if (!received) return source;
+  await file.close();
+  const path = join(from.member, "snap", `${received.index.toString(16).padStart(16, "0")}.snap.db`);
+  if (!(await exists(path))) {
+    throw new Error(`the WAL continues after a snapshot at entry ${received.index}, but ${path} is missing`);
+  }
+  return openDatabase(from, path, received.index, logger);
+}
+
+/** `minIndex` is a known lower bound for the applied index, and overrides a lower stored value. */
+async function openDatabase(
+  from: EtcdPaths,
+  path: string,
+  minIndex: RaftIndex,
+  logger: Logger,
+): Promise<Source> {
+  const file = await DatabaseFile.open(nodeDisk, path);
+  try {
+    const {
+      index: stored,
+      term,
+      storageVersion,
+    } = await readPosition(file, (await readBuckets(file)).get(metaBucket));
+    checkStorageVersion(path, storageVersion);
+    const row = await readFileRow(file, metaBucket, confStateKey);
+    const upTo = Math.max(stored, minIndex) as RaftIndex;
+    const snapshot = await latestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
+    // If etcd was killed right after its first start, all of its state is in the WAL.
+    const after = snapshot?.metadata.index ?? (0 as RaftIndex);
+    const index = upTo || after;
+    const log = await readEtcdLog(nodeDisk, from.wal, index, { after, matches: concernsMembers });
+    const ids = decodeLogMetadata(log.metadata);
+    if (row && storageVersion !== undefined && stored >= minIndex) {
+      const { isChanged } = replayMembers(ids, snapshot, log.applied, logger, Number.POSITIVE_INFINITY);
+      // etcd writes this row only on membership changes. Until then, a restored snapshot has the row of its
+      // old cluster.
+      const confState = snapshot && !isChanged ? snapshot.metadata.confState : confStateFromJson(row);
+      return { file, options: { index, term, rows: [confStateRow(confState)] }, confState, log };
+    }
+    const { confState, rows } = replayMembers(ids, snapshot, log.applied, logger);
+    // Up to etcd 3.4, the database does not store the term of its last entry.
+    const lastTerm = log.term ?? (index === after ? snapshot?.metadata.term : undefined) ?? term;
+    return { file, options: { index, term: lastTerm, rows, skipBuckets: memberBuckets }, confState, log };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+/**
+ * Rejects clusters older than 3.5. etcd 3.4 exits on unknown requests in its log, and members have proposed
+ * such requests since 3.5.
+ */
+async function checkClusterVersion({ file, options, confState, log }: Source): Promise<void> {
+  const { voters, learners } = confState;
+  if (voters.length + learners.length < 2) return;
+  // A restored snapshot that was never started has its old cluster's version, and only the entries that add
+  // its initial members.
+  if (options.index <= voters.length && log.entries.length === 0) return;
+  const { cluster, clusterVersionKey } = membershipBuckets;
+  const row = await readFileRow(file, cluster, clusterVersionKey);
+  const version = row && parseVersion(decodeUtf8(row));
+  const oldest = parseVersion(oldestPeer)!;
+  // The cluster version is 3.0 until the members have reported their versions.
+  if (!version || version.minor === 0 || !isBefore(version, oldest)) return;
+  throw new Error(
+    `${file.path} belongs to a cluster with etcd ${formatMinor(version)} members, which exit when a newer member is ` +
+      `among them: upgrade all members to etcd ${formatMinor(oldest)} first`,
+  );
+}
+
+function entriesAfter({ index }: Imported, log: EtcdLog, dir: string): readonly Entry[] {
+  const first = log.entries[0]?.index;
+  if (first !== undefined && first !== index + 1) {
+    throw new Error(`the WAL in ${dir} continues at entry ${first}, but the database ends at ${index}`);
+  }
+  return log.entries;
+}
+
+/**
+ * Derives the hard state. Applied entries count as committed even if the WAL does not record that. Returns
+ * undefined for a member with no state.
+ */
+function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog): HardState | undefined {
+  if (index === 0 && hardState === undefined && entries.length === 0) return undefined;
+  const { vote = noMember, commit = 0 } = hardState ?? {};
+  const latestTerm = Math.max(term, hardState?.term ?? 0, entries.at(-1)?.term ?? 0) as Term;
+  return {
+    term: latestTerm,
+    vote: latestTerm === hardState?.term ? vote : noMember,
+    commit: Math.max(commit, index) as RaftIndex,
+  };
+}
+
+/**
+ * Rejects a database and a WAL from different members. A joining member is not in the configuration yet, but
+ * its WAL covers the database's position.
+ */
+function checkSameMember(id: MemberId, { voters, learners, votersOutgoing }: ConfState, log: EtcdLog): void {
+  if ([...voters, ...learners, ...votersOutgoing].includes(id)) return;
+  if (log.term !== undefined || log.entries.length > 0) return;
+  throw new Error(`the WAL belongs to member ${formatId(id)}, which is not in the database`);
+}

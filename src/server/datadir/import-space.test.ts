@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
+import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { createBackendFromFile } from "./create-backend.ts";
+import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
+import { createEtcdDir } from "./testing/etcd-dir.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-space-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+/** Key counts, and key and value sizes in bytes. */
+const shapes = [
+  { count: 8_000, key: 8, value: 8 },
+  { count: 3_000, key: 250, value: 10 },
+  { count: 3_000, key: 100, value: 10, lease: 7n },
+  { count: 1_500, key: 60, value: 1500 },
+  { count: 500, key: 1000, value: 10 },
+  { count: 500, key: 20, value: 2050 },
+  { count: 40, key: 60, value: 100_000 },
+];
+
+async function databaseOf({ count, key, value, lease }: (typeof shapes)[number]): Promise<string> {
+  const history = new HistoryBuilder();
+  for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value), lease);
+  const dir = await createEtcdDir(join(root, `${key}-${value}`), history);
+  return join(dir, "member", "snap", "db");
+}
+
+describe("the disk space estimate for an import", () => {
+  it("is at least the actual backend size and at most 40% more", { timeout: 60_000 }, async () => {
+    for (const shape of shapes) {
+      const path = await databaseOf(shape);
+      const file = await DatabaseFile.open(nodeDisk, path);
+      const expected = await storeBytes(file);
+      const dir = join(root, "store");
+      const logger = recordingLogger();
+      await createBackendFromFile(dir, file, {}, logger);
+      const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
+      const sizes = JSON.stringify({ key: shape.key, expected, taken, database: file.bytes });
+      assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
+      assert.equal(logger.lines.length, shape.key >= 100 ? 1 : 0, `warnings for ${sizes}`);
+      await file.close();
+      rmSync(dir, { recursive: true });
+    }
+  });
+
+  it("names the disk that has too little space", async () => {
+    const database = join(await createEtcdDir(join(root, "small")), "member", "snap", "db");
+    const [store, log] = [join(root, "small", "store"), join(root, "logs", "log")];
+    const where = join(root, "small");
+    const wanted = { database, store, log };
+    const rejected = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
+    await assert.rejects(rejected, {
+      message:
+        `not enough disk space to copy etcd's data: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
+        "Nothing was changed: etcd can still use its data",
+    });
+    await assert.rejects(
+      checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),
+      new RegExp(`are needed in ${root}, and 0 B`),
+    );
+    await checkDiskSpaceForImport(wanted, async () => 20_000_000);
+    await checkDiskSpaceForImport(wanted);
+  });
+});

@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { configFromObject } from "../../config/from-object.ts";
+import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
+import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { type DataDir, openData } from "./open-data.ts";
+import { createEtcdDir } from "./testing/etcd-dir.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-data-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const open = (dataDir: string): Promise<DataDir> => openData(configFromObject({ dataDir }), silentLogger);
+
+async function close(data: DataDir): Promise<void> {
+  await data.close();
+}
+
+describe("a data directory", () => {
+  const guardFile = (dir: string): string => join(dir, "member", "snap", "db");
+
+  it("gets an etcd guard file, which is restored if missing or corrupt", async () => {
+    const dir = join(root, "new");
+    await close(await open(dir));
+    const text = readFileSync(guardFile(dir), "utf8");
+    assert.match(text, /etclite utl export --to-etcd/);
+    rmSync(join(dir, "member", "snap"), { recursive: true });
+    await close(await open(dir));
+    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
+    assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
+    writeFileSync(guardFile(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
+    await close(await open(dir));
+    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
+  });
+
+  it("written by etcd is converted by only one of two concurrent servers", async () => {
+    const dir = await createEtcdDir(join(root, "two"));
+    const both = await Promise.allSettled([open(dir), open(dir)]);
+    const [opened] = both.filter((one) => one.status === "fulfilled");
+    const [rejected] = both.filter((one) => one.status === "rejected");
+    assert.ok(rejected?.reason instanceof DirInUseError);
+    assert.equal(Number(opened?.value.stores.current.position.revision), 3);
+    await close(opened!.value);
+  });
+
+  it("written by etcd is rejected while the database's disk is not mounted", async () => {
+    const dir = await createEtcdDir(join(root, "unmounted"));
+    const [snap, disk] = [join(dir, "member", "snap"), join(root, "away")];
+    renameSync(snap, disk);
+    mkdirSync(snap);
+    await assert.rejects(open(dir), /wal contains an etcd WAL, but its database, .*snap.db, is missing/);
+    rmSync(snap, { recursive: true });
+    renameSync(disk, snap);
+    const data = await open(dir);
+    assert.equal(Number(data.stores.current.position.revision), 3);
+    await close(data);
+  });
+
+  it("puts the WAL behind a member/wal symlink unless a WAL already exists", async () => {
+    const [dir, disk] = [join(root, "linked"), join(root, "disk")];
+    mkdirSync(join(dir, "member"), { recursive: true });
+    mkdirSync(disk);
+    symlinkSync(disk, join(dir, "member", "wal"), "junction");
+    const data = await open(dir);
+    await close(data);
+    assert.equal(data.walDir, join(dir, "member", "wal", "etclite"));
+    assert.ok(existsSync(join(dir, "member", "store", "store.db")));
+    rmSync(join(disk, "etclite"), { recursive: true });
+    mkdirSync(join(dir, "member", "log"));
+    // An existing WAL is not moved.
+    const second = await open(dir);
+    await close(second);
+    assert.equal(second.walDir, join(dir, "member", "log"));
+  });
+});

@@ -1,0 +1,207 @@
+/** Builds an intact database for a single member from its WAL and from what is left of its corrupt database. */
+
+import type { PutRequest } from "../../codec/kv.ts";
+import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { finish } from "../../lib/steps.ts";
+import { Replay } from "../../replication/raft/replay.ts";
+import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
+import { tombstone } from "../../state/mvcc/overlay/memtable.ts";
+import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";
+import { MvccStore } from "../../state/mvcc/store.ts";
+import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
+import { kindOf } from "../../state/requests/all-kinds.ts";
+import { put } from "../../state/requests/kv/put.ts";
+import { everyOp, txn } from "../../state/requests/kv/txn.ts";
+import { plainBuckets } from "../../state/snapshot/etcd-buckets.ts";
+import { timesBucket } from "../../state/store/revision-times.ts";
+import type { Backend, KeyMetadata, MetaChange, Version } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { Salvage, Salvaged } from "../../storage/backend/sqlite/salvage.ts";
+import { sealBucket } from "../../storage/backend/sqlite/seal.ts";
+import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
+
+/** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
+export const recreatedLeaseTtlSeconds = 60;
+const keysPerScan = 1000;
+const placeholderFile = "the repaired database";
+
+export interface RebuildSource {
+  /** Undefined if `entries` start at index 1, so that the WAL is sufficient. */
+  readonly salvage: Salvage | undefined;
+  /** The entries after the salvaged database's applied index. */
+  readonly entries: readonly Entry[];
+  /** The WAL, whose older entries may hold values that are corrupt in the database. */
+  readonly walFiles: WalFiles;
+  /** The indexes of the entries that the server rejected, in ascending order. */
+  readonly rejected: readonly number[];
+  /** The position that the new database gets: one entry beyond the end of the WAL. */
+  readonly index: RaftIndex;
+  readonly term: Term;
+}
+
+/** What a rebuild could not preserve. */
+export interface Losses {
+  /** Keys that were deleted because their latest value is lost. */
+  readonly keys: readonly KeyMetadata[];
+  /** Rows whose keys are unknown. */
+  readonly unidentifiedRows: readonly string[];
+  /** Writes in the WAL that needed a lost value. They may have been acknowledged. */
+  readonly writes: readonly string[];
+  readonly recreatedLeases: readonly LeaseId[];
+  readonly incompleteBuckets: readonly string[];
+  /** The history before this revision was discarded. Undefined if it is complete. */
+  readonly historyBefore: Revision | undefined;
+  /** The last revision that was recovered, before any was skipped. */
+  readonly recoveredRevision: Revision;
+}
+
+const nothingLost: Salvaged = {
+  placeholders: [],
+  hasLostVersions: false,
+  unidentified: [],
+  incompleteBuckets: [],
+};
+
+/** Fills the empty backend `target`. @throws BackendCorruptError if membership or auth data is lost. */
+export async function rebuildStore(target: Backend, source: RebuildSource): Promise<Losses> {
+  const { salvage, entries, index, term } = source;
+  const salvaged =
+    (await salvage?.copyTo(target, {
+      buckets: [...plainBuckets, timesBucket],
+      expendableBuckets: [leaseBucket, alarmBucket, timesBucket, keyCountBucket, sealBucket],
+      findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
+    })) ?? nothingLost;
+  const recreatedLeases = salvaged.incompleteBuckets.includes(leaseBucket)
+    ? await recreateLeases(target)
+    : [];
+  // Each entry adds at most one revision, so no client has seen a later one.
+  const revisionMax = target.position.revision + entries.length;
+  const writes = await replay(withoutPlaceholders(target, salvaged.placeholders), source);
+  const keys = salvaged.placeholders.filter(
+    (version) => idOf(target.latestMetadata(version.key)) === idOf(version),
+  );
+  const position = { ...target.position, appliedIndex: index, appliedTerm: term };
+  // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.
+  const historyBefore = salvaged.hasLostVersions ? ((revisionMax + 2) as Revision) : undefined;
+  if (historyBefore === undefined) {
+    await target.write({ ...position, versions: [], meta: [] });
+  } else {
+    const revision = historyBefore;
+    const versions = keys.map(({ key }, sub): Version => ({ ...tombstone, key, modRevision: revision, sub }));
+    await target.write({
+      ...position,
+      revision,
+      compactRevision: revision,
+      versions,
+      meta: [],
+    });
+  }
+  if (target.position.compactRevision > 0) await target.compact(target.position.compactRevision);
+  await target.sync();
+  const incompleteBuckets = salvaged.incompleteBuckets.filter(
+    (name) => name !== keyCountBucket && name !== sealBucket,
+  );
+  return {
+    keys,
+    unidentifiedRows: salvaged.unidentified,
+    writes,
+    recreatedLeases,
+    incompleteBuckets,
+    historyBefore,
+    recoveredRevision: position.revision,
+  };
+}
+
+/** Includes puts that never took effect. */
+function forEachPut(files: WalFiles, onPut: (request: PutRequest) => void): Promise<void> {
+  return scanEntries(files, (type, data) => {
+    if (type !== EntryType.normal || data.length === 0) return;
+    const { body } = decodeRaftRequest(data);
+    if (body.kind !== "request") return;
+    if (body.field === put.field) onPut(put.decode(body.bytes));
+    if (body.field !== txn.field) return;
+    everyOp(txn.decode(body.bytes), (op) => {
+      if (op.kind === "put") onPut(op.put);
+      return true;
+    });
+  });
+}
+
+const idOf = (metadata: KeyMetadata | undefined): string => `${metadata?.modRevision}.${metadata?.sub}`;
+
+/** A view of `backend` in which reading a placeholder's value fails, as it did in the corrupt database. */
+function withoutPlaceholders(backend: Backend, placeholders: readonly Version[]): Backend {
+  const ids = new Set(placeholders.map(idOf));
+  const check = (version: Version | undefined) => {
+    if (ids.has(idOf(version))) throw new BackendCorruptError(placeholderFile, idOf(version), "lost value");
+    return version;
+  };
+  const overrides: Partial<Backend> = {
+    versionAt: (key, revision) => check(backend.versionAt(key, revision)),
+    scanPart(span, options) {
+      const part = backend.scanPart(span, options);
+      if (!options.keysOnly) part.rows.forEach(check);
+      return part;
+    },
+  };
+  return new Proxy(backend, {
+    get(_, name: keyof Backend) {
+      const member = overrides[name] ?? backend[name];
+      return typeof member === "function" ? member.bind(backend) : member;
+    },
+  });
+}
+
+/** Applies the entries, and describes those that needed a lost value. */
+async function replay(backend: Backend, { entries, rejected }: RebuildSource): Promise<string[]> {
+  const known = new Set(rejected);
+  const failed = new Set<number>();
+  const replay = new Replay({
+    backend,
+    clock: systemClock,
+    logger: silentLogger,
+    rejections: {
+      isSingleMember: true,
+      isRejected: (index) => known.has(index),
+      reject(index, error) {
+        // Any other error comes from the disk, and is no reason to drop the write.
+        if (error.file !== placeholderFile) throw error;
+        return void failed.add(index);
+      },
+    },
+  });
+  for (const entry of entries) await replay.apply(entry);
+  await replay.finish();
+  return entries.filter(({ index }) => failed.has(index)).map(describe);
+}
+
+function describe({ index, data }: Entry): string {
+  const { body } = decodeRaftRequest(data);
+  if (body.kind !== "request") return `entry ${index}`;
+  const kind = kindOf(body.field);
+  return `entry ${index}: ${kind.name} ${kind.describe(kind.decode(body.bytes))}`;
+}
+
+/** Grants the leases that keys are attached to and that no longer exist. Otherwise those keys would never expire. */
+async function recreateLeases(backend: Backend): Promise<LeaseId[]> {
+  const lessor = new Lessor({ minTtlSeconds: 1 });
+  finish(lessor.load(finish(new MvccStore({ backend, leases: lessor }).readMeta(leaseBucket))));
+  const ids: LeaseId[] = [];
+  const meta: MetaChange[] = [];
+  const options = { atRevision: backend.position.revision, limit: keysPerScan, keysOnly: true };
+  for (let from: string | undefined = ""; from !== undefined; ) {
+    const rows: Version[] = backend.scan({ from, to: undefined }, options);
+    for (const { lease: id } of rows) {
+      if (id === noLease || lessor.has(id)) continue;
+      ids.push(id);
+      meta.push(lessor.grant({ id, ttlSeconds: recreatedLeaseTtlSeconds }, 0).row);
+    }
+    from = rows.length < keysPerScan ? undefined : `${rows.at(-1)!.key}\0`;
+  }
+  await backend.write({ ...backend.position, versions: [], meta });
+  return ids;
+}

@@ -1,0 +1,122 @@
+/**
+ * Marks a data directory as the cache of a shared log. Such a directory has no WAL and may lag behind the log, so it must
+ * not be mistaken for a Raft member's, or the other way round.
+ */
+import { readFile, rm } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { encodeLogMetadata } from "../../codec/log-metadata.ts";
+import type { Config } from "../../config/config.ts";
+import { replaceFile } from "../../lib/disk.ts";
+import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { randomU64 } from "../../lib/runtime/random.ts";
+import { planJoin, sharesUrl, storedMembers } from "../../replication/shared/members.ts";
+import type { LostPosition } from "../../replication/shared/restart-error.ts";
+import { storedConfState } from "../../state/membership/conf-state-row.ts";
+import { formatId } from "../../state/membership/member.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { walExists } from "../../storage/wal/open.ts";
+import { createWal } from "./create-wal.ts";
+import { resolveDataPaths } from "./data-paths.ts";
+import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+
+export interface SharedLogMarker {
+  readonly clusterId: ClusterId;
+  /** The ID that the member chose at its last start, if any. */
+  readonly memberId?: MemberId;
+  /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
+  readonly lostPosition?: LostPosition | undefined;
+}
+
+const fileName = "shared-log.json";
+const pathIn = (memberDir: string): string => join(memberDir, fileName);
+
+/**
+ * Resolves to undefined if the directory is not marked.
+ * @throws Error if the marker is unreadable.
+ */
+export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
+  const path = pathIn(memberDir);
+  try {
+    const { clusterId, memberId, lostPosition, lost } = JSON.parse(await readFile(path, "utf8"));
+    return {
+      clusterId: BigInt(`0x${clusterId}`) as ClusterId,
+      memberId: BigInt(`0x${memberId}`) as MemberId,
+      // Earlier builds stored it as `lost`.
+      lostPosition: lostPosition ?? lost,
+    };
+  } catch (error) {
+    // Opening the data directory reports why it is inaccessible.
+    if ((error as NodeJS.ErrnoException).code !== undefined) return undefined;
+    throw new Error(
+      `${path} is corrupt (${(error as Error).message}): remove the data directory, which is only a cache`,
+    );
+  }
+}
+
+/** Replaces the marker atomically. The result is durable when this resolves. */
+export async function writeMarker(
+  memberDir: string,
+  { clusterId, memberId = noMember, lostPosition }: SharedLogMarker,
+): Promise<void> {
+  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lostPosition };
+  await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
+}
+
+/**
+ * Checks that the data directory suits the kind of log that the flags select, and returns its marker. Changes nothing.
+ * @throws Error if it does not.
+ */
+export async function checkLogKind(
+  config: Pick<Config, "dataDir" | "sharedLog" | "forceNewCluster">,
+): Promise<SharedLogMarker | undefined> {
+  const dir = resolve(config.dataDir);
+  const member = join(dir, "member");
+  const marker = await readMarker(member);
+  if (config.sharedLog === "") {
+    if (marker === undefined || config.forceNewCluster) return marker;
+    throw new Error(
+      `${dir} is the cache of a shared log, and may lack its latest writes: set --shared-log, or use --force-new-cluster ` +
+        "to start a separate Raft cluster from the cached data",
+    );
+  }
+  const { log, stores } = await resolveDataPaths(dir, undefined);
+  // A cache is marked before its store is created. A Raft member's WAL may be elsewhere, in `--wal-dir`.
+  const isRaft = (await walExists(log)) || (marker === undefined && (await exists(join(stores, "store"))));
+  if (!isRaft && !(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return marker;
+  throw new Error(
+    `${dir} belongs to a Raft member, but --shared-log is set: use an empty data directory. To move the data, save a ` +
+      "snapshot and load it with `etclite utl snapshot restore --shared-log URL`",
+  );
+}
+
+/**
+ * Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. It gets a new
+ * cluster ID: the shared log may still list this member, and the heartbeats of its leader would depose the Raft leader.
+ */
+export async function convertToRaft(
+  { memberDir, walDir }: { readonly memberDir: string; readonly walDir: string },
+  { name, initialAdvertisePeerUrls }: Pick<Config, "name" | "initialAdvertisePeerUrls">,
+  backend: Backend,
+): Promise<void> {
+  const { appliedIndex: index, appliedTerm: term } = backend.position;
+  const confState = storedConfState(backend);
+  if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  // A member leaves the list when it stops.
+  const peerUrls = initialAdvertisePeerUrls.map(({ href }) => href);
+  const listed = storedMembers(backend).members();
+  const previousId = listed.find((member) => sharesUrl(member, peerUrls))?.id;
+  const plan = planJoin(listed, { name, peerUrls }, previousId, randomU64);
+  await backend.sync();
+  if (!(await walExists(walDir))) {
+    await createWal(walDir, {
+      metadata: encodeLogMetadata({ nodeId: plan.id, clusterId: (randomU64() || 1n) as ClusterId }),
+      snapshot: { index, term, confState },
+      entries: plan.entries.map((entry, n) => ({ ...entry, term, index: (index + 1 + n) as RaftIndex })),
+      hardState: { term, vote: noMember, commit: index },
+    });
+  }
+  await rm(pathIn(memberDir));
+  await nodeDisk.syncDir(memberDir);
+}

@@ -1,0 +1,171 @@
+/**
+ * Restore, import and export build their output in a staging directory, `<data-dir>/member.<operation>`, and publish it when it
+ * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
+ * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
+ */
+import { rm, rmdir } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { goQuote } from "../../lib/go-quote.ts";
+import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
+import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
+import { type DataPaths, etcliteSubdir } from "./data-paths.ts";
+import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { bindWal, idFileOfWal, isWalBound } from "./wal-binding.ts";
+
+const stagingNames = {
+  restore: "member.restoring",
+  import: "member.importing",
+  export: "member.exporting",
+} as const;
+
+export type Operation = keyof typeof stagingNames;
+
+export const stagingDirOf = (dataDir: string, operation: Operation): string =>
+  join(dataDir, stagingNames[operation]);
+
+/** @throws Error if a restore, import or export into `dataDir` is running, has failed or was interrupted. */
+export async function rejectIncomplete(dataDir: string, except?: Operation): Promise<void> {
+  for (const operation of Object.keys(stagingNames) as Operation[]) {
+    const dir = stagingDirOf(dataDir, operation);
+    if (operation === except || !(await exists(dir))) continue;
+    throw new Error(
+      `data directory ${dataDir} is incomplete: the ${operation} that writes to it was interrupted, has failed or is still running. ` +
+        `Repeat the ${operation}, or delete ${dir} to abandon it`,
+    );
+  }
+}
+
+/**
+ * Creates and locks the staging directory, or locks the one that an interrupted attempt left.
+ * @throws DirInUseError if another process is running the same operation.
+ */
+export async function lockStagingDir(dataDir: string, operation: Operation): Promise<DirLock> {
+  await rejectIncomplete(dataDir, operation);
+  await makeDirForOwner(dataDir, stagingNames[operation]);
+  return lockDir(stagingDirOf(dataDir, operation));
+}
+
+/** Deletes the contents of a locked staging directory. */
+export async function clearStagingDir(dir: string): Promise<void> {
+  for (const name of await nodeDisk.list(dir)) {
+    if (name !== lockFileName) await rm(join(dir, name), { recursive: true, force: true });
+  }
+}
+
+export interface MemberDirs {
+  readonly dataDir: string;
+  /** Undefined: the WAL is inside the data directory. */
+  readonly walDir: string | undefined;
+}
+
+/** The paths at which to build the database (a directory that does not exist yet) and the WAL. */
+export interface StagedMember {
+  readonly store: string;
+  readonly log: string;
+}
+
+/**
+ * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files. If `build` rejects,
+ * its output is removed and the data directory stays marked as incomplete. When root runs it, the output belongs to the owner of the data directory.
+ * @throws Error with etcdutl's text if either directory already holds a member's data.
+ */
+export async function stageMember<T>(
+  { dataDir, walDir }: MemberDirs,
+  operation: Operation,
+  build: (staged: StagedMember) => Promise<T>,
+): Promise<T> {
+  const [member, staging] = [join(dataDir, "member"), stagingDirOf(dataDir, operation)];
+  const paths = { stores: staging, log: walDir ?? join(staging, "log") };
+  await rejectMember(dataDir);
+  if (walDir !== undefined && !(await isWalBound(paths))) await rejectWal(walDir);
+  const isRetry = await exists(staging);
+  const locks = [await lockStagingDir(dataDir, operation)];
+  const release = () => {
+    for (const lock of locks) lock.release();
+  };
+  const isWalDirNew = walDir !== undefined && !(await exists(walDir));
+  let isStarted = false;
+  try {
+    // A server may have started since the first check. A server creates `member` before it checks for a
+    // staging directory, so at least one side detects the other.
+    await rejectMember(dataDir);
+    if (walDir !== undefined) {
+      await makeDirForOwner(walDir);
+      locks.push(await lockDir(walDir));
+    }
+    isStarted = true;
+    await discard(paths);
+    await nodeDisk.makeDir(paths.log);
+    // Bind the WAL before writing it, so that a retry recognizes the segments of this attempt.
+    await bindWal(paths);
+    const result = await build({ store: join(staging, "store"), log: paths.log });
+    await writeEtcdGuardFile(staging);
+    if (walDir !== undefined) {
+      for (const name of await nodeDisk.list(walDir)) {
+        if (isWalFile(walDir, name) || name === lockFileName)
+          chownTreeToDirOwner(dataDir, join(walDir, name));
+      }
+      chownTreeToDirOwner(dataDir, walDir, { recursive: false });
+    }
+    chownTreeToDirOwner(dataDir, staging);
+    // Windows cannot rename a directory that contains an open file.
+    if (process.platform === "win32") release();
+    await nodeDisk.rename(staging, member);
+    await nodeDisk.syncDir(dataDir);
+    return result;
+  } catch (error) {
+    if (isStarted && (await exists(staging))) await discard(paths);
+    release();
+    const hasMember = await exists(member);
+    // Keep the staging directory as a marker, or a server would start here with an empty store. Remove it
+    // only if it would block a server that started first.
+    if (hasMember && !isRetry) await rm(staging, { recursive: true, force: true });
+    else if (await exists(staging)) chownTreeToDirOwner(dataDir, staging);
+    if (isStarted && isWalDirNew && !hasMember) await removeEmptyWalDir(paths.log);
+    throw error;
+  } finally {
+    release();
+  }
+}
+
+async function rejectMember(dataDir: string): Promise<void> {
+  if (await exists(join(dataDir, "member"))) {
+    throw new Error(
+      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${join(dataDir, "member")} exists already`,
+    );
+  }
+}
+
+async function rejectWal(walDir: string): Promise<void> {
+  const names = (await exists(walDir)) ? await nodeDisk.list(walDir) : [];
+  if (names.some((name) => name.endsWith(".wal")) || (await exists(etcliteSubdir(walDir)))) {
+    throw new Error(`wal-dir ${goQuote(walDir)} exists and contains a WAL`);
+  }
+}
+
+function isWalFile(walDir: string, name: string): boolean {
+  const segment = name.endsWith(temporarySuffix) ? name.slice(0, -temporarySuffix.length) : name;
+  return parseSegmentName(segment) !== undefined || resolve(walDir, name) === resolve(idFileOfWal(walDir));
+}
+
+/**
+ * Deletes the output of an attempt. The ID files are deleted last, because they prove that this attempt wrote
+ * the segments.
+ */
+async function discard(paths: DataPaths): Promise<void> {
+  if (await isWalBound(paths)) {
+    for (const name of (await nodeDisk.list(paths.log)).sort()) {
+      if (isWalFile(paths.log, name)) await nodeDisk.remove(join(paths.log, name));
+    }
+    await nodeDisk.syncDir(paths.log);
+  }
+  await clearStagingDir(paths.stores);
+}
+
+async function removeEmptyWalDir(walDir: string): Promise<void> {
+  await rm(join(walDir, lockFileName), { force: true });
+  await rmdir(walDir).catch(() => {});
+}

@@ -1,0 +1,153 @@
+/**
+ * Replicated users, roles and the enabled flag. Only apply changes them, and they are stored in etcd's
+ * buckets "auth", "authUsers" and "authRoles". Every change except enabling authentication increments the
+ * auth revision.
+ */
+
+import {
+  decodeRoleRow,
+  decodeUserRow,
+  encodeRoleRow,
+  encodeUserRow,
+  type RoleRow,
+  type UserRow,
+} from "../../codec/auth-row.ts";
+import { assert } from "../../lib/assert.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
+import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
+
+export const authBuckets = { auth: "auth", users: "authUsers", roles: "authRoles" } as const;
+
+const enabledKey = "authEnabled";
+export const authRevisionKey = "authRevision";
+/** The auth revision of a new cluster. */
+export const firstAuthRevision = 1;
+
+export class AuthState {
+  #enabled = false;
+  #revision = firstAuthRevision;
+  /** Users and roles, keyed by name. */
+  readonly #users = new Map<string, UserRow>();
+  readonly #roles = new Map<string, RoleRow>();
+
+  /** Replaces the state with the rows of a store. */
+  load(
+    auth: ReadonlyMap<BinaryKey, Uint8Array>,
+    users: ReadonlyMap<BinaryKey, Uint8Array>,
+    roles: ReadonlyMap<BinaryKey, Uint8Array>,
+  ): void {
+    this.#enabled = auth.get(enabledKey)?.[0] === 1;
+    const revision = auth.get(authRevisionKey);
+    this.#revision = revision === undefined ? firstAuthRevision : readRevision(revision);
+    this.#users.clear();
+    this.#roles.clear();
+    for (const row of users.values()) {
+      const user = decodeUserRow(row);
+      this.#users.set(user.name, user);
+    }
+    for (const row of roles.values()) {
+      const role = decodeRoleRow(row);
+      this.#roles.set(role.name, role);
+    }
+  }
+
+  get enabled(): boolean {
+    return this.#enabled;
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  user(name: string): UserRow | undefined {
+    return this.#users.get(name);
+  }
+
+  role(name: string): RoleRow | undefined {
+    return this.#roles.get(name);
+  }
+
+  users(): Iterable<UserRow> {
+    return this.#users.values();
+  }
+
+  /** Returns the names in byte order. */
+  userNames(): string[] {
+    return sortedByBytes([...this.#users.keys()]);
+  }
+
+  roleNames(): string[] {
+    return sortedByBytes([...this.#roles.keys()]);
+  }
+
+  // This mutator and the following ones each return the row to store. `commit` completes a group of related
+  // changes.
+
+  setEnabled(enabled: boolean): MetaChange {
+    this.#enabled = enabled;
+    return { bucket: authBuckets.auth, key: enabledKey, value: Uint8Array.of(enabled ? 1 : 0) };
+  }
+
+  putUser(user: UserRow): MetaChange {
+    this.#users.set(user.name, user);
+    return { bucket: authBuckets.users, key: rowKey(user.name), value: encodeUserRow(user) };
+  }
+
+  deleteUser(name: string): MetaChange {
+    this.#users.delete(name);
+    return { bucket: authBuckets.users, key: rowKey(name), value: undefined };
+  }
+
+  putRole(role: RoleRow): MetaChange {
+    this.#roles.set(role.name, role);
+    return { bucket: authBuckets.roles, key: rowKey(role.name), value: encodeRoleRow(role) };
+  }
+
+  deleteRole(name: string): MetaChange {
+    this.#roles.delete(name);
+    return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
+  }
+
+  /**
+   * Increments the auth revision, which makes previously authenticated callers stale. Returns `changes` plus
+   * the new revision row.
+   */
+  commit(...changes: MetaChange[]): MetaChange[] {
+    this.#revision++;
+    return [...changes, authRevisionRow(this.#revision)];
+  }
+}
+
+/** Encodes the auth revision row. etcd always has it; etclite writes it with the first change. */
+export function authRevisionRow(revision: number): MetaChange {
+  const value = new Uint8Array(8);
+  new DataView(value.buffer).setBigUint64(0, BigInt(revision));
+  return { bucket: authBuckets.auth, key: authRevisionKey, value };
+}
+
+/** Whether a row is the auth revision row with its initial value. */
+export function isFirstRevision({ bucket, key, value }: MetaChange): boolean {
+  if (bucket !== authBuckets.auth || key !== authRevisionKey || value === undefined) return false;
+  return readRevision(value) === firstAuthRevision;
+}
+
+function readRevision(row: Uint8Array): number {
+  assert(row.length === 8, `auth revision has ${row.length} bytes, expected 8`);
+  // etcd never writes 0; treat it like a missing row.
+  return Number(new DataView(row.buffer, row.byteOffset, 8).getBigUint64(0)) || firstAuthRevision;
+}
+
+function rowKey(name: string): BinaryKey {
+  return toBinaryKey(encodeUtf8(name));
+}
+
+/**
+ * Sorts by UTF-8 bytes, as etcd does. JavaScript's UTF-16 order differs outside the Basic Multilingual Plane.
+ */
+export function sortedByBytes(names: readonly string[]): string[] {
+  return names
+    .map((name) => ({ name, key: rowKey(name) }))
+    .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
+    .map(({ name }) => name);
+}

@@ -1,0 +1,39 @@
+/** The lessor's record of one lease. */
+import type { LeaseId } from "../../lib/ids.ts";
+import type { HeapEntry } from "./deadline-heap.ts";
+
+export interface Lease {
+  readonly id: LeaseId;
+  /** The granted TTL. */
+  readonly ttlSeconds: number;
+  /** The remaining TTL from the last applied checkpoint; 0 means the full TTL. */
+  remainingTtlSeconds: number;
+
+  // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
+  // epoch.
+  epoch: number;
+  deadlineMs: number;
+  expiry: HeapEntry<Lease> | undefined;
+  /** When the next checkpoint is due. `checkpoint` is undefined if too little time remains to need one. */
+  nextCheckpointMs: number;
+  checkpoint: HeapEntry<Lease> | undefined;
+  /** A checkpoint was issued for proposal but has not been applied yet. */
+  isCheckpointPending: boolean;
+  /** The lease was renewed, and the checkpoint of 0 that records this has not been applied yet. */
+  isClearing: boolean;
+}
+
+export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds: number): Lease {
+  return {
+    id,
+    ttlSeconds,
+    remainingTtlSeconds,
+    epoch: 0,
+    deadlineMs: 0,
+    expiry: undefined,
+    nextCheckpointMs: 0,
+    checkpoint: undefined,
+    isCheckpointPending: false,
+    isClearing: false,
+  };
+}

@@ -1,0 +1,283 @@
+/**
+ * A member's leases. Grants, revocations and checkpoints change replicated state: every member applies them
+ * in log order, and each returns the row change for the store. Only the leader tracks deadlines (see
+ * `Primary` and DESIGN.md). Only the store knows which keys are attached to a lease.
+ *
+ * Times are milliseconds on a monotonic clock and are passed in as arguments.
+ */
+
+import { errors } from "../../codec/errors/table.ts";
+import type { LeaseCheckpoint, LeaseGrantRequest } from "../../codec/lease.ts";
+import { decodeLeaseRow, encodeLeaseRow, leaseIdOfRowKey, leaseRowKey } from "../../codec/lease-row.ts";
+import { type LeaseId, noLease } from "../../lib/ids.ts";
+import { sortInSteps } from "../../lib/sort-in-steps.ts";
+import type { Steps } from "../../lib/steps.ts";
+import type { MetaChange } from "../../storage/backend/backend.ts";
+import { createLease, type Lease } from "./lease.ts";
+import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions } from "./primary.ts";
+
+/** The bucket that holds the lease rows. */
+export const leaseBucket = "lease";
+/** The maximum lease TTL: about 285 years. */
+export const maxLeaseTtlSeconds = 9_000_000_000;
+/** Leases processed between two yields. */
+const leasesPerStep = 1000;
+
+export interface LessorOptions extends Partial<PrimaryOptions> {
+  /** Shorter TTLs are raised to this value. See `minLeaseTtlSeconds`. */
+  readonly minTtlSeconds: number;
+}
+
+/**
+ * The minimum lease TTL: 1.5 election timeouts, rounded up to whole seconds, so that a lease survives an
+ * election.
+ */
+export function minLeaseTtlSeconds(timing: { heartbeatMs: number; electionTicks: number }): number {
+  return Math.ceil((Math.floor((3 * timing.electionTicks) / 2) * timing.heartbeatMs) / 1000);
+}
+
+export interface GrantedLease {
+  readonly id: LeaseId;
+  /** The granted TTL, which may exceed the requested one. */
+  readonly ttlSeconds: number;
+  readonly row: MetaChange;
+}
+
+export type Renewal =
+  /**
+   * The lease has its full TTL again. If `clearFirst` is set, the log still records a shorter remaining TTL:
+   * apply a checkpoint of 0 before responding, or a new leader would expire the lease early.
+   */
+  | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly clearFirst: boolean }
+  /** The deadline has passed. Respond once the lease is revoked ("not found") or leadership is lost. */
+  | { readonly kind: "expired" }
+  | { readonly kind: "notFound" }
+  /** Forward the renewal to the leader. */
+  | { readonly kind: "notPrimary" };
+
+export interface TimeToLive {
+  readonly grantedTtlSeconds: number;
+  /**
+   * Whole seconds remaining; 0 if the lease is about to be revoked. Undefined unless this member is the
+   * leader.
+   */
+  readonly remainingSeconds: number | undefined;
+}
+
+export class Lessor {
+  readonly #minTtlSeconds: number;
+  readonly #primaryOptions: PrimaryOptions;
+  readonly #leases = new Map<LeaseId, Lease>();
+  #primary: Primary | undefined;
+  /** The number of promotions so far. */
+  #epoch = 0;
+
+  constructor(options: LessorOptions) {
+    this.#minTtlSeconds = options.minTtlSeconds;
+    this.#primaryOptions = {
+      revokesPerSecond: options.revokesPerSecond ?? 1000,
+      revokeRetryMs: options.revokeRetryMs ?? 7000,
+      checkpoints: options.checkpoints ?? true,
+      checkpointMaxMs: options.checkpointMaxMs ?? 300_000,
+    };
+  }
+
+  get size(): number {
+    return this.#leases.size;
+  }
+
+  get isPrimary(): boolean {
+    return this.#primary !== undefined;
+  }
+
+  has(id: LeaseId): boolean {
+    return this.#leases.has(id);
+  }
+
+  /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
+  *list(): Steps<LeaseId[]> {
+    const primary = this.#primary;
+    const entries: { readonly id: LeaseId; readonly keyMs: number }[] = [];
+    for (const lease of this.#leases.values()) {
+      entries.push({ id: lease.id, keyMs: primary?.deadlineMs(lease) ?? 0 });
+      if (entries.length % leasesPerStep === 0) yield;
+    }
+    const sorted = yield* sortInSteps(entries, (a, b) => a.keyMs - b.keyMs);
+    const ids: LeaseId[] = [];
+    for (const { id } of sorted) {
+      if (ids.push(id) % leasesPerStep === 0) yield;
+    }
+    return ids;
+  }
+
+  /** Returns the IDs of the leases that have a checkpointed remaining TTL. */
+  *listCheckpointed(): Steps<LeaseId[]> {
+    const ids: LeaseId[] = [];
+    let count = 0;
+    for (const { id, remainingTtlSeconds } of this.#leases.values()) {
+      if (remainingTtlSeconds > 0) ids.push(id);
+      if (++count % leasesPerStep === 0) yield;
+    }
+    return ids;
+  }
+
+  /** Returns undefined if the lease does not exist. */
+  timeToLive(id: LeaseId, nowMs: number): TimeToLive | undefined {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return undefined;
+    const deadlineMs = this.#primary?.deadlineMs(lease);
+    return {
+      grantedTtlSeconds: lease.ttlSeconds,
+      remainingSeconds:
+        deadlineMs === undefined ? undefined : Math.max(0, Math.floor((deadlineMs - nowMs) / 1000)),
+    };
+  }
+
+  // Replicated operations, called by the applier.
+
+  /** Replaces all leases with the store's rows. The member must not be the leader. */
+  *load(rows: Iterable<readonly [key: string, value: Uint8Array]>): Steps<void> {
+    this.#primary = undefined;
+    this.#leases.clear();
+    for (const [key, value] of rows) {
+      const id = leaseIdOfRowKey(key);
+      const row = decodeLeaseRow(value);
+      const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
+      this.#leases.set(id, createLease(id, ttlSeconds, row.remainingTtlSeconds));
+      if (this.#leases.size % leasesPerStep === 0) yield;
+    }
+  }
+
+  /**
+   * Creates a lease, raising its TTL to the minimum if necessary.
+   * @throws EtcdError `leaseNotFound` (for ID 0), `leaseTtlTooLarge` or `leaseExist`.
+   */
+  grant(request: LeaseGrantRequest, nowMs: number): GrantedLease {
+    const { id } = request;
+    if (id === noLease) throw errors.leaseNotFound();
+    if (request.ttlSeconds > maxLeaseTtlSeconds) throw errors.leaseTtlTooLarge();
+    if (this.#leases.has(id)) throw errors.leaseExist();
+    const lease = createLease(id, Math.max(request.ttlSeconds, this.#minTtlSeconds), 0);
+    this.#leases.set(id, lease);
+    this.#primary?.start(lease, nowMs);
+    return { id, ttlSeconds: lease.ttlSeconds, row: rowOf(lease) };
+  }
+
+  /**
+   * Removes a lease. The caller deletes its keys in the same apply.
+   * @throws EtcdError `leaseNotFound`.
+   */
+  revoke(id: LeaseId): MetaChange {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) throw errors.leaseNotFound();
+    this.#leases.delete(id);
+    this.#primary?.untrack(lease);
+    return { bucket: leaseBucket, key: leaseRowKey(id), value: undefined };
+  }
+
+  /**
+   * Records remaining TTLs for future leaders; the current leader's deadlines do not change. A remaining TTL
+   * of 0 restores the full TTL. Unknown leases are skipped.
+   */
+  checkpoint(checkpoints: readonly LeaseCheckpoint[]): MetaChange[] {
+    const rows: MetaChange[] = [];
+    for (const { id, remainingTtlSeconds } of checkpoints) {
+      const lease = this.#leases.get(id);
+      if (lease === undefined) continue;
+      lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
+      lease.isCheckpointPending = false;
+      if (lease.remainingTtlSeconds === 0) lease.isClearing = false;
+      rows.push(rowOf(lease));
+    }
+    return rows;
+  }
+
+  // Leader-only operations.
+
+  /**
+   * Starts tracking deadlines. Call it once all entries of earlier terms are applied. Each lease gets its
+   * checkpointed or full TTL plus `extendMs` (an election timeout), which gives its owner time to find the
+   * new leader.
+   *
+   * The promotion takes effect immediately. The returned steps add the leases to the heaps that `expired`
+   * reads, and stop early after a demotion.
+   */
+  promote(nowMs: number, extendMs: number): Steps<void> {
+    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs });
+    this.#primary = primary;
+    return this.#adoptAll(primary);
+  }
+
+  *#adoptAll(primary: Primary): Steps<void> {
+    let count = 0;
+    for (const lease of this.#leases.values()) {
+      if (this.#primary !== primary) return;
+      primary.adopt(lease);
+      if (++count % leasesPerStep === 0) yield;
+    }
+  }
+
+  /** Stops tracking deadlines. Leases remain until a leader revokes them. */
+  demote(): void {
+    this.#primary = undefined;
+  }
+
+  /**
+   * Resets a lease to its full TTL if this member is the leader and the lease has not expired. `Renewal`
+   * describes what the caller must do next.
+   */
+  renew(id: LeaseId, nowMs: number): Renewal {
+    if (this.#primary === undefined) return { kind: "notPrimary" };
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return { kind: "notFound" };
+    if (this.#primary.deadlineMs(lease) <= nowMs) return { kind: "expired" };
+    const clearFirst = this.#primary.renew(lease, nowMs);
+    return { kind: "renewed", ttlSeconds: lease.ttlSeconds, clearFirst };
+  }
+
+  /**
+   * Returns up to `limit` expired leases, at a rate of at most `revokesPerSecond`. The caller confirms its
+   * leadership and then proposes their revocation. A lease that still exists after `revokeRetryMs` is
+   * returned again.
+   */
+  expired(nowMs: number, limit: number): ExpiredLeases {
+    return this.#primary?.expired(nowMs, limit) ?? { leases: [], more: false };
+  }
+
+  /** Whether the lease's deadline has passed. Always false unless this member is the leader. */
+  isExpired(id: LeaseId, nowMs: number): boolean {
+    const lease = this.#leases.get(id);
+    if (lease === undefined || this.#primary === undefined) return false;
+    return this.#primary.deadlineMs(lease) <= nowMs;
+  }
+
+  /**
+   * Returns the checkpoints to propose as one LeaseCheckpointRequest. etcd puts at most 1000 in a request.
+   */
+  dueCheckpoints(nowMs: number, limit: number): DueCheckpoints {
+    return this.#primary?.dueCheckpoints(nowMs, limit) ?? { checkpoints: [], more: false };
+  }
+
+  /**
+   * Yields checkpoints for all leases in batches of at most `limit`, for a leader that is shutting down. The
+   * caller proposes each non-empty batch.
+   */
+  *finalCheckpoints(nowMs: number, limit: number): Generator<LeaseCheckpoint[], void, undefined> {
+    const primary = this.#primary;
+    let batch: LeaseCheckpoint[] = [];
+    let count = 0;
+    for (const lease of this.#leases.values()) {
+      if (primary === undefined || this.#primary !== primary) return;
+      const checkpoint = primary.checkpointOf(lease, nowMs);
+      if (checkpoint !== undefined) batch.push(checkpoint);
+      if (++count % leasesPerStep !== 0 && batch.length < limit) continue;
+      yield batch;
+      batch = [];
+    }
+    yield batch;
+  }
+}
+
+function rowOf(lease: Lease): MetaChange {
+  return { bucket: leaseBucket, key: leaseRowKey(lease.id), value: encodeLeaseRow(lease) };
+}

@@ -1,0 +1,219 @@
+/**
+ * Caches rows of the latest state in wire format, so that a range over recently read keys does not query the
+ * backend. A backend row costs 3 us; a cached row is almost free.
+ *
+ * A block holds all rows of a key span. A write only looks up the block and records a pending change, which
+ * is applied when the block is next read. `changed` is the revision of a block's last change. The block is
+ * valid for every revision from there on, so it can also serve a read that started a few revisions ago.
+ */
+
+import type { KeyValue } from "../../../codec/kv.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import { SortedMap } from "../../../lib/sorted-map.ts";
+import type { BinaryKey, KeySpan } from "../../../storage/backend/backend.ts";
+import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./memtable.ts";
+import type { RowBlock } from "./row-block.ts";
+
+/** Memory used by a block in addition to its rows: objects, and the first and last key. */
+const blockOverheadBytes = 600;
+const rowOverheadBytes = 12;
+/** Maximum number of blocks, which bounds the duration of a pass over all of them. */
+const blocksMax = 16_384;
+/**
+ * A block with more pending changes than this is evicted, because it is written more often than it is read.
+ */
+const changesMax = 64;
+/** The number of recent changes kept to check whether rows that were just read are still current. */
+const recentMax = 4096;
+/**
+ * When the cache is full, only one in this many new blocks replaces an old one. If every block did, repeated
+ * scans over more rows than the cache holds would never hit.
+ */
+const replaceEvery = 8;
+
+interface Entry {
+  readonly from: BinaryKey;
+  /** Undefined means the end of the key space. */
+  readonly to: BinaryKey | undefined;
+  block: RowBlock;
+  /** The revision of the block's last change, pending or applied. */
+  changed: Revision;
+  /**
+   * Pending changes: the latest row of each key that is stale in the block, or undefined for a deleted key.
+   */
+  changes: Map<BinaryKey, KeyValue | undefined>;
+  bytes: number;
+  /** The block was read since the last eviction pass. */
+  used: boolean;
+}
+
+/** The result of a lookup at a key. */
+export interface CachedRows {
+  /** All rows of a span that contains the key. Undefined on a miss. */
+  readonly block: RowBlock | undefined;
+  /** The end of that span or, on a miss, of the span to read. Undefined means the end of the key space. */
+  readonly to: BinaryKey | undefined;
+}
+
+export class RowCache {
+  readonly #limitBytes: number;
+  /** Indexed by the first key of each span. Spans do not overlap. */
+  readonly #entries = new SortedMap<Entry>();
+  /** The second-chance eviction queue, oldest first. */
+  readonly #queue = new Set<Entry>();
+  #bytes = 0;
+  #insertsWhileFull = 0;
+  /** There have been no recent range reads, so writes need not be recorded. */
+  #isIdle = true;
+  /** All changes after `#recentAfter`, in revision order. */
+  #recentKeys: BinaryKey[] = [];
+  #recentRevisions: Revision[] = [];
+  #recentAfter = 0 as Revision;
+
+  constructor(limitBytes: number) {
+    this.#limitBytes = limitBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Starts recording changes, unless already recording. Call it before a read whose rows may be passed to
+   * `add`. Changes up to revision `latest` may not have been recorded.
+   */
+  startTracking(latest: Revision): void {
+    if (!this.#isIdle || this.#limitBytes === 0) return;
+    this.#isIdle = false;
+    this.#recentAfter = latest;
+  }
+
+  /** Records a put or delete, which may still be uncommitted. */
+  recordChange(version: OverlayVersion): void {
+    if (this.#isIdle) return;
+    const { key, modRevision } = version;
+    this.#recentKeys.push(key);
+    this.#recentRevisions.push(modRevision);
+    if (this.#recentKeys.length === 2 * recentMax) this.#dropOldChanges();
+    const entry = this.#entryOf(key);
+    if (entry === undefined) return;
+    const { changes } = entry;
+    // Do not keep the version itself: it would retain all older versions of its key.
+    const kv = version.version === 0 ? undefined : toKeyValue(version, version.keyBytes);
+    const bytes = changes.has(key) ? -sizeOf(changes.get(key)) : key.length + versionOverheadBytes;
+    changes.set(key, kv);
+    entry.changed = modRevision;
+    this.#resize(entry, entry.bytes + bytes + sizeOf(kv));
+    if (changes.size > changesMax || this.#bytes > this.#limitBytes) this.#remove(entry);
+  }
+
+  /** Looks up the rows from `key` onward at `revision`. */
+  find(key: BinaryKey, revision: Revision): CachedRows {
+    const entry = this.#entryOf(key);
+    if (entry === undefined) return { block: undefined, to: this.#entries.nextHigherKey(key) };
+    if (entry.changed > revision) return { block: undefined, to: entry.to };
+    if (entry.changes.size > 0) this.#applyChanges(entry);
+    entry.used = true;
+    return { block: entry.block, to: entry.to };
+  }
+
+  /**
+   * Caches all rows of a span as read at `revision`, if there is capacity and none of them has changed since.
+   */
+  add({ from, to }: KeySpan, block: RowBlock, revision: Revision): void {
+    if (from === to) return;
+    const bytes = bytesOf(block);
+    if (this.#isIdle || bytes > this.#limitBytes / 8 || this.#overlaps({ from, to })) return;
+    if (this.#hasChanged({ from, to }, revision) || !this.#makeSpace(bytes)) return;
+    const entry: Entry = { from, to, block, changed: revision, changes: new Map(), bytes: 0, used: false };
+    this.#entries.set(from, entry);
+    this.#queue.add(entry);
+    this.#resize(entry, bytes);
+  }
+
+  clear(): void {
+    for (const entry of this.#queue) this.#remove(entry);
+  }
+
+  /** Evicts the blocks that were not read since the last call. Returns true if the cache is now empty. */
+  evictUnused(): boolean {
+    for (const entry of this.#queue) {
+      if (!entry.used) this.#remove(entry);
+      entry.used = false;
+    }
+    if (this.#queue.size > 0) return false;
+    this.#isIdle = true;
+    this.#recentKeys = [];
+    this.#recentRevisions = [];
+    return true;
+  }
+
+  #entryOf(key: BinaryKey): Entry | undefined {
+    const entry = this.#entries.getPairOrNextLower(key)?.[1];
+    return entry?.to === undefined || key < entry.to ? entry : undefined;
+  }
+
+  #applyChanges(entry: Entry): void {
+    const changes = [...entry.changes].sort(([a], [b]) => (a < b ? -1 : 1));
+    entry.changes = new Map();
+    entry.block = entry.block.with(changes.map(([key, kv]) => ({ key, kv })));
+    this.#resize(entry, bytesOf(entry.block));
+  }
+
+  /** Whether another read has already cached part of the span. */
+  #overlaps({ from, to }: KeySpan): boolean {
+    if (this.#entryOf(from) !== undefined) return true;
+    const next = this.#entries.nextHigherKey(from);
+    return next !== undefined && (to === undefined || next < to);
+  }
+
+  #hasChanged({ from, to }: KeySpan, revision: Revision): boolean {
+    if (revision < this.#recentAfter) return true;
+    const keys = this.#recentKeys;
+    const revisions = this.#recentRevisions;
+    for (let at = keys.length - 1; at >= 0 && revisions[at]! > revision; at--) {
+      const key = keys[at]!;
+      if (key >= from && (to === undefined || key < to)) return true;
+    }
+    return false;
+  }
+
+  #dropOldChanges(): void {
+    this.#recentAfter = this.#recentRevisions[recentMax - 1]!;
+    this.#recentKeys = this.#recentKeys.slice(recentMax);
+    this.#recentRevisions = this.#recentRevisions.slice(recentMax);
+  }
+
+  #makeSpace(bytes: number): boolean {
+    const fits = () => this.#bytes + bytes <= this.#limitBytes && this.#queue.size < blocksMax;
+    if (fits()) return true;
+    if (this.#insertsWhileFull++ % replaceEvery !== 0) return false;
+    for (const entry of this.#queue) {
+      if (fits()) break;
+      if (entry.used) {
+        entry.used = false;
+        this.#queue.delete(entry);
+        this.#queue.add(entry);
+      } else {
+        this.#remove(entry);
+      }
+    }
+    return true;
+  }
+
+  #remove(entry: Entry): void {
+    this.#entries.delete(entry.from);
+    this.#queue.delete(entry);
+    this.#bytes -= entry.bytes;
+  }
+
+  #resize(entry: Entry, bytes: number): void {
+    this.#bytes += bytes - entry.bytes;
+    entry.bytes = bytes;
+  }
+}
+
+const sizeOf = (kv: KeyValue | undefined): number => kv?.value.length ?? 0;
+
+const bytesOf = (block: RowBlock): number =>
+  block.bytes.length + block.rows * rowOverheadBytes + blockOverheadBytes;

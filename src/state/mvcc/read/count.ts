@@ -1,0 +1,145 @@
+/** Counts the live keys of a span at a view's revision. */
+
+import type { Steps } from "../../../lib/steps.ts";
+import type { BinaryKey, KeySpan } from "../../../storage/backend/backend.ts";
+import type { Layers } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
+import { isEmpty, ReadView } from "./read-view.ts";
+
+/** Backend rows counted per step. */
+const rowsPerStep = 8192;
+/** Backend rows counted per segment of LiveCounts. Smaller segments make later counts cheaper. */
+const rowsPerSegment = 1024;
+/** Segments with an unknown count that are counted per step. */
+const segmentsPerStep = 8;
+/** Overlay keys examined per step. */
+const overlayKeysPerStep = 1024;
+/**
+ * Maximum number of changes since the view's revision that are examined to derive its count from the current
+ * one.
+ */
+const changesMax = 1024;
+
+/**
+ * Returns the number of live keys in `span`. Nearly all counts are at or just before the latest revision;
+ * they use LiveCounts, adjusted for the changes since. Other counts use `countPast`.
+ */
+export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
+  if (isEmpty(span)) return 0;
+  const { layers } = view;
+  for (let segments = 1; ; segments++) {
+    const since = netKeysAddedSince(view, span);
+    if (since === undefined) return yield* countPast(view, span);
+    const sum = layers.liveCounts.sum(span);
+    if (typeof sum === "number") return sum - since;
+    const isComplete = countAndRecord(layers, sum);
+    // Avoid yielding in a short count, because its next step could be delayed until a client has read its
+    // large responses.
+    if (!isComplete || segments % segmentsPerStep === 0) yield;
+  }
+}
+
+/**
+ * Returns keys created minus keys deleted after the view's revision, or undefined if there are too many
+ * changes to examine.
+ */
+function netKeysAddedSince({ revision, layers }: ReadView, { from, to }: KeySpan): number | undefined {
+  if (revision < layers.baseRevision) return undefined;
+  const { active, sealed } = layers;
+  let sum = 0;
+  let scanned = 0;
+  const scan = (memtable: Memtable) => {
+    const { versions } = memtable;
+    for (let at = versions.length - 1; at >= 0 && versions[at]!.modRevision > revision; at--) {
+      if (++scanned > changesMax) return;
+      const { key, version } = versions[at]!;
+      if (version > 1 || key < from || (to !== undefined && key >= to)) continue;
+      sum += version === 0 ? -1 : 1;
+    }
+  };
+  scan(active);
+  if (sealed !== undefined) scan(sealed);
+  return scanned > changesMax ? undefined : sum;
+}
+
+/**
+ * Counts as much of `part` as fits into one step and records the result. Returns whether all of it was
+ * counted.
+ */
+function countAndRecord(layers: Layers, part: KeySpan): boolean {
+  const view = new ReadView(layers, layers.writeRevision);
+  if (!view.prepareIndexes()) return false;
+  const { live, end } = countPart(view, part, rowsPerSegment);
+  layers.liveCounts.record({ from: part.from, to: end }, live);
+  return end === part.to;
+}
+
+/** Counts at a past revision. The first page of a list visits all keys of the span, each later page only the previous page's. */
+function* countPast(view: ReadView, span: KeySpan): Steps<number> {
+  const { pastCounts } = view.layers;
+  const known = pastCounts.enclosing(view.revision, span);
+  let live: number;
+  if (known === undefined) live = yield* countRows(view, span);
+  else live = known.live - (isEmpty(known.excess) ? 0 : yield* countRows(view, known.excess));
+  pastCounts.add(view.revision, span, live);
+  return live;
+}
+
+function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
+  for (let total = 0; ; yield) {
+    const current = view.at(view.revision);
+    if (!current.prepareIndexes()) continue;
+    const { live, end } = countPart(current, { from, to }, rowsPerStep);
+    total += live;
+    if (end === to) return total;
+    from = end!;
+  }
+}
+
+/** The number of live keys from the start of a span up to `end`. */
+interface PartialCount {
+  readonly live: number;
+  readonly end: BinaryKey | undefined;
+}
+
+/**
+ * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
+ * whether its key was live before the memtable, so no key needs a backend lookup. The adjustment applies to
+ * the backend at `baseRevision`, so the view must have been created in this step.
+ */
+function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
+  const inOverlay = correction(view, { from, to });
+  const { end } = inOverlay;
+  const { count, next } = view.backend.count({ from, to: end }, view.backendRevision, rowsMax);
+  if (next === undefined) return { live: count + inOverlay.live, end };
+  return { live: count + correction(view, { from, to: next }).live, end: next };
+}
+
+function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
+  let live = 0;
+  if (!view.touchesOverlay) return { live, end: to };
+  for (const memtable of [view.active, view.sealed]) {
+    if (memtable === undefined) continue;
+    const part = correctionBy(view, memtable, { from, to });
+    if (part.end !== to) return correction(view, { from, to: part.end });
+    live += part.live;
+  }
+  return { live, end: to };
+}
+
+/**
+ * Returns one memtable's adjustment to the backend's count. A key that is in both memtables is counted
+ * with the sealed one, whose chain records whether the key is live in the backend.
+ */
+function correctionBy(view: ReadView, memtable: Memtable, span: KeySpan): PartialCount {
+  // A search at revision 0 includes the deleted keys.
+  const chains = memtable.ordered.search(span, 0, false, overlayKeysPerStep + 1);
+  const end = chains.length > overlayKeysPerStep ? chains.pop()!.key : span.to;
+  let live = 0;
+  for (const { key, wasLive } of chains) {
+    if (memtable === view.active && view.sealed?.chains.has(key)) continue;
+    const version = view.overlayVersionAt(key);
+    if (version !== undefined) live += (version.version === 0 ? 0 : 1) - (wasLive ? 1 : 0);
+  }
+  return { live, end };
+}

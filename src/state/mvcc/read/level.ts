@@ -1,0 +1,119 @@
+/**
+ * Lists one level of the tree that a separator defines over the keys. The keys below a branch are skipped
+ * with a single seek to the end of the branch's prefix.
+ */
+
+import type { Steps } from "../../../lib/steps.ts";
+import { SubstringSearch } from "../../../lib/substring-search.ts";
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { countLive } from "./count.ts";
+import { MergedScan } from "./merged-scan.ts";
+import type { ReadView } from "./read-view.ts";
+import { isEmpty } from "./read-view.ts";
+
+export interface LevelRequest {
+  readonly span: KeySpan;
+  /** The length in bytes of the common prefix. The separator is searched for after it. */
+  readonly prefixLength: number;
+  /** At least one byte. */
+  readonly separator: BinaryKey;
+  /** Maximum number of entries to return. */
+  readonly limit: number;
+  /** Whether to count the keys below each branch, which takes time for each of those keys. */
+  readonly count: boolean;
+}
+
+export interface LevelEntry {
+  /** The key or, for a branch, the common prefix of its keys including the separator. */
+  readonly key: BinaryKey;
+  readonly isBranch: boolean;
+  /** 1 for a key, 0 for a branch that is not counted. */
+  readonly count: number;
+}
+
+export interface Level {
+  readonly entries: readonly LevelEntry[];
+  /** The first key of the next page, if there is one. */
+  readonly next: BinaryKey | undefined;
+}
+
+/**
+ * Maximum bytes of keys in a page; only a page with a single key may be larger. Together with `next`, a page
+ * stays below gRPC's default limit of 4 MiB.
+ */
+export const pageBytesMax = 1024 * 1024;
+/** Rows per read. Kept small, because most of them may be skipped. */
+const rowsPerReadMin = 2;
+const rowsPerReadMax = 64;
+
+/** Returns the smallest key after all keys that start with `prefix`, or undefined if there is none. */
+export function prefixSuccessor(prefix: BinaryKey): BinaryKey | undefined {
+  for (let at = prefix.length - 1; at >= 0; at--) {
+    const unit = prefix.charCodeAt(at);
+    if (unit < 0xff) return prefix.slice(0, at) + String.fromCharCode(unit + 1);
+  }
+  return undefined;
+}
+
+export function* readLevel(view: ReadView, request: LevelRequest): Steps<Level> {
+  const found = yield* listEntries(view, request);
+  if (!request.count) return found;
+  const entries: LevelEntry[] = [];
+  for (const entry of found.entries) {
+    if (!entry.isBranch) entries.push(entry);
+    else entries.push({ ...entry, count: yield* countLive(view, within(request.span, entry.key)) });
+    yield;
+  }
+  return { entries, next: found.next };
+}
+
+/** Intersects the span with the keys below `branch`. A span may start or end inside a branch. */
+function within({ from, to }: KeySpan, branch: BinaryKey): KeySpan {
+  const end = prefixSuccessor(branch);
+  const isEndEarlier = to === undefined || (end !== undefined && end < to);
+  return { from: from > branch ? from : branch, to: isEndEarlier ? end : to };
+}
+
+function* listEntries(view: ReadView, { span, prefixLength, separator, limit }: LevelRequest): Steps<Level> {
+  const entries: LevelEntry[] = [];
+  const search = yield* SubstringSearch.of(separator);
+  let bytes = 0;
+  let rest: KeySpan = span;
+  let rowsPerRead = rowsPerReadMin;
+  while (!isEmpty(rest)) {
+    const rows = yield* firstRows(view, rest, rowsPerRead);
+    if (rows.length === 0) break;
+    let branchEnd: BinaryKey | undefined;
+    for (const { key } of rows) {
+      if (entries.length === limit) return { entries, next: key };
+      const at = yield* search.indexIn(key, prefixLength);
+      bytes += at < 0 ? key.length : at + separator.length;
+      if (bytes > pageBytesMax && entries.length > 0) return { entries, next: key };
+      if (at < 0) {
+        entries.push({ key, isBranch: false, count: 1 });
+        continue;
+      }
+      const branch = key.slice(0, at + separator.length);
+      entries.push({ key: branch, isBranch: true, count: 0 });
+      branchEnd = prefixSuccessor(branch);
+      if (branchEnd === undefined) return { entries, next: undefined };
+      break;
+    }
+    // Grow the reads while they return plain keys. Reset after a branch, because another branch may follow.
+    rowsPerRead = branchEnd === undefined ? Math.min(4 * rowsPerRead, rowsPerReadMax) : rowsPerReadMin;
+    rest = { from: branchEnd ?? `${rows.at(-1)!.key}\0`, to: span.to };
+    yield;
+  }
+  return { entries, next: undefined };
+}
+
+/** Returns the first rows of a span: at least one, unless the span has none. */
+function* firstRows(view: ReadView, span: KeySpan, wanted: number): Steps<Version[]> {
+  const scan = new MergedScan(view, span, { keysOnly: true, expectedRows: wanted });
+  const rows: Version[] = [];
+  for (;;) {
+    scan.fill(rows, wanted);
+    if (rows.length > 0 || scan.done) return rows;
+    yield;
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Scans the live rows of a span in key order, merging overlay and backend. Writes between two calls do not
+ * affect the scan.
+ *
+ * The backend does not return deleted keys, and the memtables' indexes skip them. Only the backend rows that the
+ * overlay has deleted are read and discarded.
+ */
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { ChainCursor } from "../overlay/chain-index.ts";
+import type { KeyChain } from "../overlay/memtable.ts";
+import type { ReadView } from "./read-view.ts";
+
+/** Maximum number of keys that one call of `fill` examines, sized to fit between two clock checks. */
+export const keysPerStep = 256;
+/** Limits on the bytes returned and rows visited by one backend read, and on the number of reads per step. */
+const backendReadBytes = 512 * 1024;
+const backendVisits = 2048;
+const readsPerStep = 2;
+const longKeyBytes = 64 * 1024;
+
+export interface MergedScanOptions {
+  readonly descending?: boolean;
+  /** Values are not needed. Overlay rows include theirs regardless. */
+  readonly keysOnly?: boolean;
+  /** The number of rows that the caller expects to need, if known. */
+  readonly expectedRows?: number;
+  /** The size of the caller's batches. A paused scan holds what it has read, so small batches make it read less ahead. */
+  readonly batchBytes?: number;
+}
+
+export class MergedScan {
+  /** No rows are left. */
+  done = false;
+  readonly #view: ReadView;
+  readonly #descending: boolean;
+  readonly #keysOnly: boolean;
+  /** The part of the span that has not been read from the backend yet. */
+  #rest: KeySpan | undefined;
+  #active: ChainCursor<KeyChain> | undefined;
+  #sealed: ChainCursor<KeyChain> | undefined;
+  #rows: Version[] = [];
+  #nextRow = 0;
+  #readRows: number;
+  readonly #readBytes: number;
+
+  constructor(view: ReadView, span: KeySpan, options: MergedScanOptions = {}) {
+    this.#view = view;
+    this.#descending = options.descending ?? false;
+    this.#keysOnly = options.keysOnly ?? false;
+    this.#readRows = Math.max(1, Math.min(options.expectedRows ?? keysPerStep, keysPerStep));
+    this.#readBytes = Math.min(2 * (options.batchBytes ?? backendReadBytes), backendReadBytes);
+    this.#rest = span;
+  }
+
+  /**
+   * Appends rows to `into` until it holds `maxRows`, the span is exhausted, or one step's worth of keys has
+   * been examined.
+   */
+  fill(into: Version[], maxRows: number): void {
+    if (!this.#view.prepareIndexes()) return;
+    let reads = 0;
+    for (let scanned = 0; scanned < keysPerStep && into.length < maxRows; scanned++) {
+      const row = this.#rows[this.#nextRow];
+      if (row === undefined && this.#rest !== undefined) {
+        if (reads++ === readsPerStep) return;
+        this.#readBackend(this.#rest);
+        // A seek among very long keys reads several of them in full, which uses up the step.
+        if ((this.#rows.at(-1)?.key.length ?? 0) > longKeyBytes) reads = readsPerStep;
+        continue;
+      }
+      const key = this.#nearest(row?.key);
+      if (key === undefined) {
+        this.done = true;
+        return;
+      }
+      const version = this.#visit(key, row !== undefined && row.key === key ? row : undefined);
+      if (version !== undefined && version.version !== 0) into.push(version);
+    }
+  }
+
+  /** Advances past `key`, and returns its visible version. `row` is the key's backend row, if it has one. */
+  #visit(key: BinaryKey, row: Version | undefined): Version | undefined {
+    if (row !== undefined) this.#nextRow++;
+    const view = this.#view;
+    if (!view.touchesOverlay) return row;
+    const inActive = this.#active?.take(key);
+    const inSealed = this.#sealed?.take(key);
+    // The cursors omit deleted keys, but their tombstones still hide the layers below.
+    const version =
+      (inActive ?? view.active.chainIfDeleted(key))?.at(view.revision) ??
+      (inSealed ?? view.sealed?.chainIfDeleted(key))?.at(view.revision);
+    // More rows are needed than the caller expects, and a deleted row is usually one of many.
+    if (version?.version === 0) this.#readRows = Math.min(this.#readRows + 4, keysPerStep);
+    return version ?? row;
+  }
+
+  /** Returns the first, in scan order, of the three layers' next keys. */
+  #nearest(row: BinaryKey | undefined): BinaryKey | undefined {
+    let key = row;
+    const active = this.#active?.entry?.key;
+    if (active !== undefined && this.#comesBefore(active, key)) key = active;
+    const sealed = this.#sealed?.entry?.key;
+    if (sealed !== undefined && this.#comesBefore(sealed, key)) key = sealed;
+    return key;
+  }
+
+  #comesBefore(key: BinaryKey, other: BinaryKey | undefined): boolean {
+    if (other === undefined) return true;
+    return this.#descending ? key > other : key < other;
+  }
+
+  /** Reads the next rows of `rest`. */
+  #readBackend(rest: KeySpan): void {
+    const view = this.#view;
+    if (view.touchesOverlay && this.#active === undefined) this.#openCursors(rest);
+    const part = view.backend.scanPart(rest, {
+      atRevision: view.backendRevision,
+      limit: this.#readRows,
+      bytes: this.#readBytes,
+      visits: backendVisits,
+      descending: this.#descending,
+      keysOnly: this.#keysOnly,
+    });
+    this.#rows = part.rows;
+    this.#nextRow = 0;
+    this.#rest = part.rest;
+  }
+
+  #openCursors(span: KeySpan): void {
+    const { active, sealed, revision } = this.#view;
+    this.#active = new ChainCursor(active.ordered, span, revision, this.#descending);
+    this.#sealed = sealed && new ChainCursor(sealed.ordered, span, revision, this.#descending);
+  }
+}

@@ -1,0 +1,62 @@
+/** Reads the metadata buckets that other modules persist. Overlay rows override backend rows. */
+
+import type { Steps } from "../../../lib/steps.ts";
+import type { BinaryKey } from "../../../storage/backend/backend.ts";
+import type { Layers } from "../overlay/layers.ts";
+import type { Memtable } from "../overlay/memtable.ts";
+
+const rowsPerStep = 512;
+
+/**
+ * Returns all rows of a bucket. Changes applied between steps may or may not be included; modules read their
+ * buckets at startup, before any entry is applied.
+ */
+export function* readMeta(layers: Layers, bucket: string): Steps<Map<BinaryKey, Uint8Array>> {
+  const rows = new Map<BinaryKey, Uint8Array>();
+  const { sealed, active } = layers;
+  let after: BinaryKey | undefined;
+  for (;;) {
+    const page = layers.backend.meta(bucket, after, rowsPerStep);
+    for (const { key, value } of page) rows.set(key, value);
+    if (page.length < rowsPerStep) break;
+    after = page[page.length - 1]!.key;
+    yield;
+  }
+  if (sealed !== undefined) overlay(rows, sealed, bucket);
+  overlay(rows, active, bucket);
+  if (layers.active !== active) overlay(rows, layers.active, bucket);
+  return rows;
+}
+
+function overlay(rows: Map<BinaryKey, Uint8Array>, memtable: Memtable, bucket: string): void {
+  for (const [key, value] of memtable.meta.get(bucket) ?? []) {
+    if (value === undefined) rows.delete(key);
+    else rows.set(key, value);
+  }
+}
+
+/**
+ * Returns the first row of a bucket after a key. Use it to iterate over a bucket that changes while it is
+ * read.
+ */
+export function metaRowAfter(
+  layers: Layers,
+  bucket: string,
+  after: BinaryKey,
+): { key: BinaryKey; value: Uint8Array } | undefined {
+  const written = [layers.active, layers.sealed].map((memtable) => memtable?.meta.get(bucket));
+  let from = after;
+  for (;;) {
+    let [row] = layers.backend.meta(bucket, from, 1);
+    for (const rows of written) {
+      for (const [key, value] of rows ?? []) {
+        if (key > from && value !== undefined && (row === undefined || key <= row.key)) row = { key, value };
+      }
+    }
+    if (row === undefined) return undefined;
+    const latest = written.find((rows) => rows?.has(row.key))?.get(row.key);
+    const isDeleted = latest === undefined && written.some((rows) => rows?.has(row.key));
+    if (!isDeleted) return latest === undefined ? row : { key: row.key, value: latest };
+    from = row.key;
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * The reads of a transaction, under one size limit. A transaction can read the same keys thousands of times, so unlike a Range
+ * its response is not bounded by the size of the store. ../DESIGN.md explains where the limit is enforced.
+ */
+
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import type { RangeRequest, RangeResponse, RequestOp, TxnRequest } from "../../../codec/kv.ts";
+import { emptyRangeRequest } from "../../../codec/range.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import {
+  heldBytesOf,
+  type Meter,
+  oneKey,
+  type RangeRows,
+  rangeRows,
+  readRevision,
+  spanOfRequest,
+  toKeyValues,
+  toRangeKeyValue,
+} from "./range.ts";
+import type { ReadView } from "./read-view.ts";
+
+/** The limit on the key-value pairs of one response, as `heldBytesOf` counts them. */
+export const txnResponseBytesMax = 128 * 1024 * 1024;
+
+export class TxnReads {
+  readonly #compacted: Revision;
+  readonly #meter: Meter | undefined;
+  readonly #mayReject: boolean;
+  #remainingBytes: number;
+
+  private constructor(compacted: Revision, bytesMax: number, mayReject: boolean, meter?: Meter) {
+    this.#compacted = compacted;
+    this.#remainingBytes = bytesMax;
+    this.#mayReject = mayReject;
+    this.#meter = meter;
+  }
+
+  /** Creates a reader for use outside apply. Its reads throw ResourceExhausted at the limit. */
+  static rejecting(compacted: Revision, meter?: Meter): TxnReads {
+    return new TxnReads(compacted, txnResponseBytesMax, true, meter);
+  }
+
+  /**
+   * Creates a reader for apply, where reads must not fail. At twice the limit they omit the remaining pairs
+   * and set `more`.
+   */
+  static truncating(compacted: Revision): TxnReads {
+    return new TxnReads(compacted, 2 * txnResponseBytesMax, false);
+  }
+
+  /** Reads a single key, which needs no steps. Most transactions read nothing else. */
+  key(view: ReadView, request: RangeRequest): RangeResponse {
+    const { rows, count, more } = this.#charge(request, oneKey(this.#viewFor(view, request), request));
+    return { kvs: rows.map((row) => toRangeKeyValue(request, row)), count, more };
+  }
+
+  *range(view: ReadView, request: RangeRequest): Steps<RangeResponse> {
+    const { rows, count, more } = yield* this.#rows(view, request);
+    return { kvs: yield* toKeyValues(request, rows), count, more };
+  }
+
+  /**
+   * Counts the estimated response of `ops` against the limit, without executing their writes. Reads see
+   * `view` and the earlier puts in `ops`. The estimate is an upper bound, because deletes and overwrites are
+   * not subtracted.
+   */
+  *estimate(view: ReadView, ops: Iterable<RequestOp>): Steps<void> {
+    const puts: { readonly key: string; readonly value: Uint8Array }[] = [];
+    for (const op of ops) {
+      const read = readOf(op);
+      if (read !== undefined) {
+        yield* this.#rows(view, read);
+        const { from, to } = spanOfRequest(read);
+        for (const [index, put] of puts.entries()) {
+          if (read.revision <= 0 && put.key >= from && (to === undefined || put.key < to)) {
+            this.#take(heldBytesOf(read, put));
+          }
+          if (index % 4096 === 4095) yield;
+        }
+      }
+      if (op.kind === "put") puts.push({ key: toBinaryKey(op.put.key), value: op.put.value });
+      yield;
+    }
+  }
+
+  *#rows(view: ReadView, request: RangeRequest): Steps<RangeRows> {
+    const found = yield* rangeRows(this.#viewFor(view, request), request, this.#meter, this.#remainingBytes);
+    return this.#charge(request, found);
+  }
+
+  #viewFor(view: ReadView, request: RangeRequest): ReadView {
+    return view.at(readRevision(request.revision, view.revision, this.#compacted));
+  }
+
+  #charge(request: RangeRequest, found: RangeRows): RangeRows {
+    const { rows, count } = found;
+    for (let index = 0; index < rows.length; index++) {
+      if (!this.#take(heldBytesOf(request, rows[index]!)))
+        return { rows: rows.slice(0, index), count, more: true };
+    }
+    return found;
+  }
+
+  #take(bytes: number): boolean {
+    this.#remainingBytes -= bytes;
+    if (this.#remainingBytes >= 0 || !this.#mayReject) return this.#remainingBytes >= 0;
+    throw txnResponseTooLarge();
+  }
+}
+
+export const txnResponseTooLarge = (): EtcdError =>
+  new EtcdError(
+    GrpcCode.resourceExhausted,
+    `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
+  );
+
+/** Returns the oldest revision, from `compacted` to `current`, that any branch of a transaction reads. */
+export function oldestRevisionOf(request: TxnRequest, current: Revision, compacted: Revision): Revision {
+  let oldest = current;
+  for (const op of [...request.success, ...request.failure]) {
+    if (op.kind === "txn") oldest = oldestRevisionOf(op.txn, oldest, compacted);
+    if (op.kind === "range" && op.range.revision >= Math.max(compacted, 1))
+      oldest = Math.min(oldest, op.range.revision) as Revision;
+  }
+  return oldest;
+}
+
+/** Whether the response could exceed the limit, judging by the request alone, if no pair is larger than `pairBytesMax`. */
+export function mayExceedResponseLimit(request: TxnRequest, pairBytesMax: number): boolean {
+  return pairsMax(request) * pairBytesMax > txnResponseBytesMax;
+}
+
+function pairsMax({ success, failure }: TxnRequest): number {
+  return Math.max(pairsOfBranch(success), pairsOfBranch(failure));
+}
+
+function pairsOfBranch(ops: readonly RequestOp[]): number {
+  let pairs = 0;
+  for (const op of ops) {
+    const read = readOf(op);
+    if (op.kind === "txn") pairs += pairsMax(op.txn);
+    else if (read?.rangeEnd.length === 0) pairs++;
+    else if (read !== undefined) pairs += read.limit > 0 ? read.limit : Number.POSITIVE_INFINITY;
+  }
+  return pairs;
+}
+
+/** The range whose pairs an operation returns, if it returns any. */
+function readOf(op: RequestOp): RangeRequest | undefined {
+  if (op.kind === "range") return op.range.countOnly ? undefined : op.range;
+  if (op.kind === "put" && op.put.prevKv) return { ...emptyRangeRequest(), key: op.put.key };
+  if (op.kind !== "deleteRange" || !op.deleteRange.prevKv) return undefined;
+  return { ...emptyRangeRequest(), key: op.deleteRange.key, rangeEnd: op.deleteRange.rangeEnd };
+}

@@ -1,0 +1,100 @@
+/**
+ * The cursors of unsynced watchers: those that start in the past or have fallen behind. Many watchers share a cursor. It
+ * starts at the earliest revision that one of them needs, and each receives events from its own revision on.
+ */
+import type { Revision } from "../../../lib/ids.ts";
+import { Cursor } from "./cursor.ts";
+import type { StoreWatcher } from "./watcher.ts";
+
+/**
+ * Maximum number of cursors. More would read the same history more often; fewer would make a watcher that is
+ * slightly behind wait for one that is far behind.
+ */
+const cursorsMax = 8;
+/**
+ * A watcher shares an idle cursor that is at most this many revisions behind it, even if it could have its
+ * own.
+ */
+const joinDistance = 1024;
+
+export class CatchUps {
+  #cursors: Cursor[] = [];
+  /** Watchers that need revisions before the position of every cursor. */
+  #waiting = new Set<StoreWatcher>();
+  #nextIndex = 0;
+
+  get isEmpty(): boolean {
+    return this.#cursors.length === 0;
+  }
+
+  /** The number of watchers. */
+  get size(): number {
+    return this.#cursors.reduce((sum, cursor) => sum + cursor.index.size, this.#waiting.size);
+  }
+
+  get recoveringCursors(): number {
+    return this.#cursors.filter((cursor) => cursor.isRecovering).length;
+  }
+
+  /** Returns the cursors in round-robin order, so that a long history or a large revision does not delay other cursors. */
+  next(): Cursor | undefined {
+    if (this.#cursors.length === 0) return undefined;
+    this.#nextIndex = (this.#nextIndex + 1) % this.#cursors.length;
+    return this.#cursors[this.#nextIndex];
+  }
+
+  rewindAll(): void {
+    for (const cursor of this.#cursors) cursor.rewind();
+  }
+
+  /** Adds the earliest watcher first, so that later ones can share its cursor. */
+  addAll(watchers: Iterable<StoreWatcher>): void {
+    const sorted = [...watchers].sort((a, b) => a.minRevision - b.minRevision);
+    for (const watcher of sorted) this.add(watcher);
+  }
+
+  add(watcher: StoreWatcher): void {
+    const wanted = watcher.minRevision - 1;
+    let best: Cursor | undefined;
+    for (const cursor of this.#cursors) {
+      if (cursor.position > wanted) continue;
+      if (
+        best === undefined ||
+        cursor.position > best.position ||
+        (best.isBusy && cursor.position === best.position)
+      )
+        best = cursor;
+    }
+    const isNear = best !== undefined && !best.isBusy && wanted - best.position <= joinDistance;
+    if (!isNear && this.#cursors.length < cursorsMax) {
+      best = new Cursor(wanted as Revision);
+      this.#cursors.push(best);
+    }
+    if (best === undefined) {
+      watcher.state = "waiting";
+      this.#waiting.add(watcher);
+      return;
+    }
+    watcher.state = "catchingUp";
+    best.index.add(watcher);
+    watcher.cursor = best;
+  }
+
+  remove(watcher: StoreWatcher): void {
+    const cursor = this.#cursors.find((one) => one === watcher.cursor);
+    if (cursor === undefined) {
+      this.#waiting.delete(watcher);
+      return;
+    }
+    watcher.cursor = undefined;
+    cursor.index.remove(watcher);
+    if (cursor.index.size === 0) this.#close(cursor);
+  }
+
+  #close(cursor: Cursor): void {
+    this.#cursors = this.#cursors.filter((other) => other !== cursor);
+    const waiting = this.#waiting;
+    this.#waiting = new Set();
+    this.addAll(waiting);
+  }
+}

@@ -1,0 +1,241 @@
+/**
+ * Delivers one slice of history to the watchers of a cursor. Each change is first matched with the groups that watch its
+ * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
+ */
+
+import { keyValueFieldSize } from "../../../codec/key-value.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import { BackendCorruptError, unlessCorrupt } from "../../../storage/backend/errors.ts";
+import { type ChangeSlice, jumpRevisions, type StoreEvent } from "../types.ts";
+import type { Cursor } from "./cursor.ts";
+import { EventBatch } from "./event-batch.ts";
+import type { WatchSource } from "./types.ts";
+import { VersionEvent } from "./version-event.ts";
+import type { StoreWatcher, WatcherGroup, WatcherStream } from "./watcher.ts";
+
+/** A slice ends at the first revision boundary after this many changes or bytes, previous values included. */
+const sliceRows = 512;
+const sliceBytes = 256 * 1024;
+/** The amount of work per step, in units of weight. Matching a change and sending an event each weigh 1. */
+const stepWeight = 256;
+/** The weight of a previous value: a backend read, plus its size. */
+const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
+/**
+ * Maximum weight of the previous values that the synced cursor reads for one slice: about 2,000 values or 8
+ * MiB.
+ */
+const syncedPrevKvWeightMax = 32 * stepWeight;
+
+export interface SliceDelivery {
+  readonly source: WatchSource;
+  readonly cursor: Cursor;
+  readonly isSynced: boolean;
+  /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
+  readonly fallBehind: (watcher: StoreWatcher) => void;
+  /**
+   * Moves a watcher whose previous values were not read to a catch-up cursor. Its `minRevision` is the first
+   * revision that it missed.
+   */
+  readonly defer: (watcher: StoreWatcher) => void;
+  /** Cancels a watcher that needs a corrupt row. */
+  readonly cancel: (watcher: StoreWatcher, error: BackendCorruptError) => void;
+  /** Cancels a watcher as if the history before `revision` were compacted. */
+  readonly compacted: (watcher: StoreWatcher, revision: Revision) => void;
+  /** Receives the number of events that a watcher was sent. */
+  readonly sent: (events: number) => void;
+}
+
+/** Advances `cursor` by one slice. Watchers may be added and removed between steps. */
+export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
+  const { source, cursor, isSynced } = delivery;
+  const slice = yield* source.changes(cursor.position, sliceRows, sliceBytes);
+  // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
+  if (!isSynced && source.compactRevision > cursor.position + 1) return;
+  cursor.position = slice.upTo;
+  if (slice.corruption !== undefined) {
+    // The keys of this revision are unknown, so any watcher may need it.
+    for (const watcher of cursor.index.all()) {
+      if (watcher.minRevision <= slice.upTo) delivery.cancel(watcher, slice.corruption);
+    }
+  }
+  if (!isSynced) cancelLost(delivery, slice);
+  const matches = yield* match(delivery, slice);
+  let weight = 0;
+  for (const [group, matched] of matches) {
+    for (const watcher of group.watchers) {
+      const batch = matched.batchFor(watcher);
+      if (batch === undefined) continue;
+      if (isFull(watcher.stream) && watcher.stream.sink.keeps?.(batch) !== true) {
+        watcher.minRevision = batch.events[0]!.modRevision;
+        delivery.fallBehind(watcher);
+      } else if (watcher.prevKv && !matched.hasPrevKvsOf(watcher)) {
+        watcher.minRevision = batch.events[0]!.modRevision;
+        delivery.defer(watcher);
+      } else {
+        if (batch.encoded(watcher.prevKv) === undefined) yield* encodeFor(delivery, watcher, batch);
+        if (watcher.state !== "ended") send(delivery, watcher, batch);
+        weight += batch.events.length;
+      }
+      if (++weight < stepWeight) continue;
+      weight = 0;
+      yield;
+    }
+  }
+}
+
+/** The empty key marks the end of a revision jump. A watcher that starts within the jump has seen writes that were lost. */
+function cancelLost({ cursor, compacted }: SliceDelivery, { versions }: ChangeSlice): void {
+  for (const { key, modRevision: end } of versions) {
+    // An import from kine ends with the same marker if kine has skipped its last revisions.
+    if (key !== "" || end <= jumpRevisions) continue;
+    for (const watcher of cursor.index.all()) {
+      const lastSeen = watcher.startRevision - 1;
+      if (lastSeen > end - jumpRevisions && lastSeen < end - 1) compacted(watcher, end);
+    }
+  }
+}
+
+/**
+ * Matches the changes of the slice with watcher groups. If previous values reach the size limit first, ends
+ * the slice early and moves the cursor back.
+ */
+function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherGroup, GroupMatch>> {
+  const { source, cursor, isSynced } = delivery;
+  const matches = new Map<WatcherGroup, GroupMatch>();
+  let revision = 0;
+  let prevKvBytes = 0;
+  let prevKvsWeight = 0;
+  let weight = 0;
+  for (const version of slice.versions) {
+    if (prevKvBytes >= sliceBytes && version.modRevision !== revision) {
+      cursor.position = (version.modRevision - 1) as Revision;
+      break;
+    }
+    revision = version.modRevision;
+    // Never defer a revision before the compact revision, because a catch-up cursor could not read it.
+    const defers = isSynced && prevKvsWeight >= syncedPrevKvWeightMax && revision >= source.compactRevision;
+    let event: StoreEvent | undefined;
+    let needsPrevKv = false;
+    cursor.index.match(version.key, (group) => {
+      event ??= new VersionEvent(version, source);
+      let matched = matches.get(group);
+      if (matched === undefined) {
+        matched = new GroupMatch(group);
+        matches.set(group, matched);
+      }
+      matched.events.push(event);
+      weight++;
+      if (!matched.needsPrevKv(event)) return;
+      if (defers) matched.skipPrevKvs();
+      else needsPrevKv = true;
+    });
+    if (needsPrevKv) {
+      const length = unlessCorrupt(() => bytesWithPrevKv(event!)) ?? 0;
+      prevKvBytes += length;
+      prevKvsWeight += prevKvWeight(length);
+      weight += prevKvWeight(length);
+    }
+    if (++weight < stepWeight) continue;
+    weight = 0;
+    yield;
+  }
+  return matches;
+}
+
+/** Reads the event's previous value, and returns the encoded size of both key-value pairs. */
+function bytesWithPrevKv({ kv, prevKv }: StoreEvent): number {
+  return keyValueFieldSize(kv) + (prevKv === undefined ? 0 : keyValueFieldSize(prevKv));
+}
+
+/**
+ * Encodes the batch for the watcher. Cancels the watcher if a value or a previous value that it needs is
+ * corrupt.
+ */
+function* encodeFor(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch): Steps<void> {
+  try {
+    yield* batch.encode(watcher.prevKv);
+  } catch (error) {
+    if (!(error instanceof BackendCorruptError)) throw error;
+    delivery.cancel(watcher, error);
+  }
+}
+
+function isFull(stream: WatcherStream): boolean {
+  if (!stream.full && stream.sink.hasCapacity?.() === false) stream.full = true;
+  return stream.full;
+}
+
+function send({ cursor, sent }: SliceDelivery, watcher: StoreWatcher, batch: EventBatch): void {
+  const { stream } = watcher;
+  watcher.minRevision = (cursor.position + 1) as Revision;
+  watcher.sentSinceTick = true;
+  sent(batch.events.length);
+  if (!stream.sink.events(watcher, batch, cursor.position)) stream.full = true;
+}
+
+/** The events of the slice in one group's range, and their subsets for watchers with filters. */
+class GroupMatch {
+  readonly events: StoreEvent[] = [];
+  /**
+   * The first revision for which previous values are read, by kind of event. Watchers whose stream is full
+   * are not considered.
+   */
+  readonly #prevKvsFrom = { put: Number.POSITIVE_INFINITY, delete: Number.POSITIVE_INFINITY };
+  #all: EventBatch | undefined;
+  /** `null` until needed; undefined if there are no such events. */
+  #puts: EventBatch | undefined | null = null;
+  #deletes: EventBatch | undefined | null = null;
+
+  constructor(group: WatcherGroup) {
+    const from = this.#prevKvsFrom;
+    for (const { prevKv, stream, noPut, noDelete, minRevision } of group.watchers) {
+      if (!prevKv || isFull(stream)) continue;
+      if (!noPut) from.put = Math.min(from.put, minRevision);
+      if (!noDelete) from.delete = Math.min(from.delete, minRevision);
+    }
+  }
+
+  needsPrevKv({ kind, modRevision }: StoreEvent): boolean {
+    return modRevision >= this.#prevKvsFrom[kind];
+  }
+
+  skipPrevKvs(): void {
+    this.#prevKvsFrom.put = Number.POSITIVE_INFINITY;
+    this.#prevKvsFrom.delete = Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Whether the previous values of all events for the watcher were read, and therefore counted toward the
+   * slice's size limit.
+   */
+  hasPrevKvsOf({ noPut, noDelete, minRevision }: StoreWatcher): boolean {
+    const from = this.#prevKvsFrom;
+    return (noPut || from.put <= minRevision) && (noDelete || from.delete <= minRevision);
+  }
+
+  /** Returns the events that the watcher needs, or undefined if there are none. */
+  batchFor(watcher: StoreWatcher): EventBatch | undefined {
+    if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
+    if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));
+    if (watcher.unfiltered) return this.#unfiltered();
+    if (watcher.noPut && watcher.noDelete) return undefined;
+    if (watcher.noPut) {
+      if (this.#deletes === null) this.#deletes = this.#only((event) => event.kind === "delete");
+      return this.#deletes;
+    }
+    if (this.#puts === null) this.#puts = this.#only((event) => event.kind === "put");
+    return this.#puts;
+  }
+
+  #unfiltered(): EventBatch {
+    this.#all ??= new EventBatch(this.events);
+    return this.#all;
+  }
+
+  #only(isWanted: (event: StoreEvent) => boolean): EventBatch | undefined {
+    const events = this.events.filter(isWanted);
+    if (events.length === this.events.length) return this.#unfiltered();
+    return events.length === 0 ? undefined : new EventBatch(events);
+  }
+}

@@ -1,0 +1,50 @@
+/** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
+import { encodeWatchEvents, type WatchEvent } from "../../../codec/watch.ts";
+import { EncodedEvents } from "../../../codec/watch-events.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import type { StoreEvent } from "../types.ts";
+
+/** Maximum number of events encoded in one step. Large values are not copied, so a step copies about 1 MiB at most. */
+const eventsPerStep = 256;
+/** A step also ends after keys of this total length. */
+const keyBytesPerStep = 256 * 1024;
+
+export class EventBatch {
+  /** The events in order; never empty. */
+  readonly events: readonly StoreEvent[];
+  #plain: EncodedEvents | undefined;
+  #withPrevKv: EncodedEvents | undefined;
+
+  constructor(events: readonly StoreEvent[]) {
+    this.events = events;
+  }
+
+  /** Returns the encoded events, or undefined until `encode` has completed with the same argument. */
+  encoded(withPrevKv: boolean): EncodedEvents | undefined {
+    return withPrevKv ? this.#withPrevKv : this.#plain;
+  }
+
+  *encode(withPrevKv: boolean): Steps<void> {
+    const encoded = new EncodedEvents();
+    while (encoded.count < this.events.length) {
+      if (encoded.count > 0) yield;
+      const events = this.#stepFrom(encoded.count);
+      encoded.appendRun(events, encodeWatchEvents(events.map(withPrevKv ? withPrevious : withoutPrevious)));
+    }
+    if (withPrevKv) this.#withPrevKv = encoded;
+    else this.#plain = encoded;
+  }
+
+  /** Returns the events that one step encodes, starting at index `first`. */
+  #stepFrom(first: number): readonly StoreEvent[] {
+    const { events } = this;
+    const endMax = Math.min(events.length, first + eventsPerStep);
+    let end = first;
+    for (let bytes = 0; end < endMax && bytes < keyBytesPerStep; end++)
+      bytes += events[end]!.binaryKey.length;
+    return events.slice(first, end);
+  }
+}
+
+const withPrevious = ({ kind, kv, prevKv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv });
+const withoutPrevious = ({ kind, kv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv: undefined });

@@ -1,0 +1,63 @@
+/** A version as an event. All watchers of its key share it, so the previous value is read once. */
+
+import type { KeyValue } from "../../../codec/kv.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import type { CorruptVersion, Version } from "../../../storage/backend/backend.ts";
+import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/memtable.ts";
+import type { StoreEvent } from "../types.ts";
+import type { WatchSource } from "./types.ts";
+
+export class VersionEvent implements StoreEvent {
+  readonly kind: "put" | "delete";
+  readonly #version: Version;
+  readonly #source: Pick<WatchSource, "keyValueAt">;
+  #kv: KeyValue | undefined = undefined;
+  /** `null` until it is needed. */
+  #prevKv: KeyValue | undefined | null = null;
+
+  constructor(version: Version, source: Pick<WatchSource, "keyValueAt">) {
+    this.kind = version.version === 0 ? "delete" : "put";
+    this.#version = version;
+    this.#source = source;
+  }
+
+  get modRevision(): Revision {
+    return this.#version.modRevision;
+  }
+
+  get binaryKey(): string {
+    return this.#version.key;
+  }
+
+  /**
+   * The new version as a KeyValue.
+   * @throws BackendCorruptError if the value is corrupt.
+   */
+  get kv(): KeyValue {
+    const { corruption } = this.#version as Partial<CorruptVersion>;
+    if (corruption !== undefined) throw corruption;
+    this.#kv ??= toKeyValue(this.#version, keyBytesOf(this.#version));
+    return this.#kv;
+  }
+
+  /**
+   * The state at the previous revision, not just before this change. etcd ignores earlier changes in the same
+   * transaction.
+   */
+  get prevKv(): KeyValue | undefined {
+    if (this.#prevKv === null) this.#prevKv = this.#readPrevKv();
+    return this.#prevKv;
+  }
+
+  #readPrevKv(): KeyValue | undefined {
+    const version = this.#version;
+    if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;
+    const { key, modRevision } = version;
+    if (version instanceof OverlayVersion) {
+      let older = version.older;
+      while (older !== undefined && older.modRevision === modRevision) older = older.older;
+      if (older !== undefined) return older.version === 0 ? undefined : toKeyValue(older, older.keyBytes);
+    }
+    return this.#source.keyValueAt(key, (modRevision - 1) as Revision, version);
+  }
+}

@@ -1,0 +1,42 @@
+/** Applies a DeleteRange within the transaction in progress. */
+
+import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "../../../codec/kv.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import type { Version } from "../../../storage/backend/backend.ts";
+import type { Layers } from "../overlay/layers.ts";
+import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
+import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
+import { isEmpty, ReadView, spanOf } from "../read/read-view.ts";
+
+/** Deletes the live keys of the span in key order, including keys put earlier in the same transaction. */
+export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): Steps<DeleteRangeResponse> {
+  const key = toBinaryKey(request.key);
+  if (request.rangeEnd.length === 0) return deleteOne(layers, key, request);
+  const span = spanOf(key, toBinaryKey(request.rangeEnd));
+  if (isEmpty(span)) return { deleted: 0, prevKvs: [] };
+  const view = new ReadView(layers, layers.writeRevision);
+  const scan = new MergedScan(view, span, { keysOnly: !request.prevKv });
+  const prevKvs: KeyValue[] = [];
+  let deleted = 0;
+  for (;;) {
+    const rows: Version[] = [];
+    scan.fill(rows, keysPerStep);
+    for (const row of rows) {
+      const keyBytes = keyBytesOf(row);
+      if (request.prevKv) prevKvs.push(toKeyValue(row, keyBytes));
+      layers.remove(row.key, keyBytes);
+    }
+    deleted += rows.length;
+    if (scan.done) return { deleted, prevKvs };
+    yield;
+  }
+}
+
+function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
+  const previous = request.prevKv ? layers.latestWritten(key) : undefined;
+  const latest = request.prevKv ? previous : layers.metadataWritten(key);
+  if (latest === undefined || latest.version === 0) return { deleted: 0, prevKvs: [] };
+  layers.remove(key, request.key);
+  return { deleted: 1, prevKvs: previous ? [toKeyValue(previous, request.key)] : [] };
+}

@@ -1,0 +1,320 @@
+/**
+ * The interface between `mvcc` and a storage engine (SQLite or memory). DESIGN.md explains how to add one;
+ * every implementation must pass `testing/contract-suite.ts`.
+ *
+ * `mvcc` buffers recent changes in an overlay of memtables, serves reads from the overlay and the backend
+ * together, and flushes each full memtable with `write`. Reads are synchronous and bounded by their
+ * `limit`. Writes are asynchronous.
+ *
+ * A memtable becomes readable at any time between the call to `write` and the resolution of its promise,
+ * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
+ * `latestMetadata` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
+ * being flushed.
+ *
+ * Reads are correct at or above the latest `compactRevision` written. Below it, versions may be missing.
+ *
+ * Corrupt data is never returned: the read throws BackendCorruptError.
+ *
+ * Keys are binary strings with one UTF-16 code unit (0..255) per byte, so they compare bytewise and can be
+ * Map keys. See `lib/binary-key.ts`.
+ */
+
+import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import type { BackendCorruptError } from "./errors.ts";
+
+/** A key as a binary string. */
+export type BinaryKey = string;
+
+/** The metadata of one version of a key. */
+export interface KeyMetadata {
+  readonly key: BinaryKey;
+  /** The revision of the writing transaction; `sub` is the index of the change within it. */
+  readonly modRevision: Revision;
+  readonly sub: number;
+  /** 0 for a tombstone, like `version` and `lease`. */
+  readonly createRevision: Revision;
+  /** 1 for the put that creates the key, incremented by each later put; 0 marks a deletion (a tombstone). */
+  readonly version: number;
+  readonly lease: LeaseId;
+}
+
+export interface Version extends KeyMetadata {
+  readonly value: Uint8Array;
+  /** An opaque reference to the key's previous version, for `Backend.versionAt`. Only `history` may set it. */
+  readonly link?: number | undefined;
+}
+
+/** The length and CRC-32C that a value had when it was written. */
+export interface ValueDigest {
+  readonly valueBytes: number;
+  readonly crc32c: number;
+}
+
+/** If `digest` is set, it stands for the value, and `value` is empty. */
+export interface DigestedVersion extends Version {
+  readonly digest?: ValueDigest;
+}
+
+/** The free disk space that new data always leaves for the WAL and for a compaction. */
+export const headroomBytesMin = 1024 * 1024;
+
+export interface BackendSizes {
+  /** The size on disk: etcd's `dbSize`. */
+  readonly totalBytes: number;
+  /** The estimated size after a defragmentation: etcd's `dbSizeInUse`. */
+  readonly inUseBytes: number;
+  /** The part of the difference that is inside partly empty pages. New data cannot use it before a defragmentation. */
+  readonly slackBytes?: number;
+  /** The free disk space that the backend needs in order to delete every key, in addition to `headroomBytesMin`. */
+  readonly deletionBytes?: number;
+  /** The free disk space beyond those two, as of the last write or sync. May be negative. Undefined without a disk. */
+  readonly spareBytes?: number;
+}
+
+/** What a scan of the history reads: `history`, `historyDigests` or `historySizes`. */
+export type HistoryContent = "values" | "digests" | "sizes";
+
+/** A version with byte lengths instead of its key and value. */
+export interface VersionSize extends Omit<KeyMetadata, "key"> {
+  readonly keyBytes: number;
+  readonly valueBytes: number;
+}
+
+export function sizeOfVersion(version: Version): VersionSize {
+  const { modRevision, sub, createRevision, lease, key, value } = version;
+  const metadata = { modRevision, sub, createRevision, version: version.version, lease };
+  return { ...metadata, keyBytes: key.length, valueBytes: value.length };
+}
+
+/** The key range [from, to). An undefined `to` means no upper bound. */
+export interface KeySpan {
+  readonly from: BinaryKey;
+  readonly to: BinaryKey | undefined;
+}
+
+/** Returns the keys of `span` that a scan reaches after `key`. */
+export function spanAfter({ from, to }: KeySpan, key: BinaryKey, descending: boolean): KeySpan {
+  return descending ? { from, to: key } : { from: `${key}\0`, to };
+}
+
+/** A change to a metadata bucket (leases, alarms, members, users). Buckets have etcd's names. */
+export interface MetaChange {
+  readonly bucket: string;
+  readonly key: BinaryKey;
+  /** Undefined deletes the row. */
+  readonly value: Uint8Array | undefined;
+}
+
+/** The revisions and applied index that a backend has reached. */
+export interface BackendPosition {
+  /** The latest revision written. 1 when empty, as in etcd. */
+  readonly revision: Revision;
+  /** The last log entry that is fully applied; replay starts at the next one. 0 when empty. */
+  readonly appliedIndex: RaftIndex;
+  readonly appliedTerm: Term;
+  /** Versions superseded at or before this revision are logically compacted. 0 or -1 if never compacted. */
+  readonly compactRevision: Revision;
+  /** Physical compaction is complete up to this revision. */
+  readonly compactedRevision: Revision;
+}
+
+/**
+ * A batch of changes that is written atomically. The caller must not modify the arrays or their bytes until
+ * `write` settles.
+ */
+export interface SealedMemtable {
+  /** In order of (modRevision, sub), each newer than everything written before. */
+  readonly versions: readonly Version[];
+  readonly meta: readonly MetaChange[];
+  readonly appliedIndex: RaftIndex;
+  readonly appliedTerm: Term;
+  readonly revision: Revision;
+  readonly compactRevision: Revision;
+  /** The versions come from another, possibly compacted, store, so a new key may start at any version. */
+  readonly isImport?: boolean;
+  /**
+   * More import memtables follow. The imported data may be unreadable until a memtable without this flag
+   * is written.
+   */
+  readonly importContinues?: boolean;
+}
+
+export interface ScanOptions {
+  /** The revision to read at. */
+  readonly atRevision: Revision;
+  /** Maximum number of rows. Tombstones are never returned. */
+  readonly limit: number;
+  /** Scan in descending key order. */
+  readonly descending?: boolean;
+  /** Return empty values. */
+  readonly keysOnly?: boolean;
+}
+
+export interface ScanPartOptions extends ScanOptions {
+  /** Stop once the keys and values read total this many bytes. Default: no limit. */
+  readonly bytes?: number;
+  /**
+   * Maximum number of live keys, and of deleted keys, to visit, including those that do not exist at
+   * `atRevision`. Bounds the duration of a call. Default: 5,000.
+   */
+  readonly visits?: number;
+}
+
+export interface ScanPart {
+  readonly rows: Version[];
+  /** The remainder of the span, or undefined if it is exhausted. `rows` may be empty even if keys remain. */
+  readonly rest: KeySpan | undefined;
+}
+
+/** The position in the history just after change `sub` of `revision`. */
+export interface HistoryPosition {
+  readonly revision: Revision;
+  readonly sub: number;
+}
+
+/** Prefetches history from disk on another thread. */
+export interface HistoryPrefetcher {
+  /**
+   * Await this before reading the history after `position`, so that the read does not block on disk I/O.
+   * Never rejects.
+   */
+  before(position: HistoryPosition): Promise<void> | undefined;
+}
+
+/** Throttles a compaction. */
+export interface CompactionPace {
+  /** Versions to remove between pauses. A backend may also count versions that it only scans. */
+  readonly batchRows: number;
+  /** Awaited between batches, but not after the last one. */
+  readonly pause: () => Promise<void>;
+}
+
+export interface CompactionProgress {
+  /** Versions removed by this compaction. */
+  readonly removed: number;
+}
+
+/** A version whose metadata is intact and whose value is corrupt. `value` is empty. */
+export interface CorruptVersion extends Version {
+  readonly corruption: BackendCorruptError;
+}
+
+export type CorruptionRecord =
+  | { readonly event: "detected"; readonly error: string }
+  | { readonly event: "disarmed" }
+  /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
+  | { readonly event: "rejected"; readonly index: number; readonly location: string };
+
+/** The error of the alarm that `records` leave raised, if any. */
+export function storedAlarm(records: readonly CorruptionRecord[]): string | undefined {
+  const last = records.findLast(({ event }) => event !== "rejected");
+  return last?.event === "detected" ? last.error : undefined;
+}
+
+/** Repeats an operation that failed with a `BackendCorruptError`. Rejects if it fails again. */
+export type Retry = () => Promise<unknown>;
+
+/** Durable records that stay writable when the database is not, and that are removed together with it. */
+export interface CorruptionJournal {
+  /** The records that existed when the backend was opened. */
+  readonly records: readonly CorruptionRecord[];
+  /** Set if the records hold an alarm, but a check of the entire store found no problem when it was opened. */
+  readonly isRefuted?: boolean;
+  /** Resolves when the record is durable. */
+  append(record: CorruptionRecord): Promise<void>;
+}
+
+export interface Backend {
+  readonly name: string;
+  /** Undefined for a backend that cannot become corrupt. */
+  readonly corruptionJournal?: CorruptionJournal | undefined;
+  /**
+   * Sets the listener that receives every corruption error before it is thrown, except those of `write` and `compact`, which
+   * only their callers may repeat. If corruption was already detected, the listener is called at once with the latest error.
+   */
+  onCorruption?(listener: (error: BackendCorruptError, retry: Retry) => void): void;
+  /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
+  dropCaches?(): Promise<void>;
+  /** The position that is guaranteed to be readable. */
+  readonly position: BackendPosition;
+  /**
+   * The position that survives a power failure; never ahead of `position`. Log entries up to
+   * `durable.appliedIndex` are not needed for recovery.
+   */
+  readonly durable: BackendPosition;
+
+  /**
+   * Returns the latest version with modRevision <= atRevision, which may be a tombstone, or undefined if
+   * there is none. `link` saves the search; it must come from a version of `key` after `atRevision`.
+   */
+  versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined;
+  /** Returns the latest version without its value. Every put of an existing key needs this read. */
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined;
+  /**
+   * Returns the keys that are live at `atRevision`, in key order. Fewer than `limit` rows means that the span
+   * is exhausted. Neither deleted keys skipped nor bytes read are bounded: use `scanPart` for spans of
+   * unknown size.
+   */
+  scan(span: KeySpan, options: ScanOptions): Version[];
+  /** Scans a bounded part of the span. Pass the returned `rest` to continue. */
+  scanPart(span: KeySpan, options: ScanPartOptions): ScanPart;
+  /**
+   * Counts the keys that are live at `atRevision`, visiting at most `limit` rows (fewer if they need costly
+   * historical lookups). `next` is the key to resume at, or undefined at the end.
+   */
+  count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
+  /**
+   * Returns the versions strictly after `after` and up to `position.revision`, including tombstones, in
+   * (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An empty result
+   * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
+   * thrown only if no intact row precedes it.
+   */
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient?: boolean): Version[];
+  /**
+   * Like `history`, but returns the digests of large values without reading or verifying those values. Absent if
+   * the backend stores no digests.
+   */
+  historyDigests?(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[];
+  /**
+   * Like `history`, but returns only sizes. Corrupt keys and values go undetected, so the caller must also
+   * read them before relying on the result.
+   */
+  historySizes(after: HistoryPosition, limit: number): VersionSize[];
+  /** Creates a prefetcher for a full scan of the history. Absent if the backend does not read from disk. */
+  prefetchHistory?(content: HistoryContent): HistoryPrefetcher;
+  /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
+  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
+
+  /** The rows of a bucket in key order, strictly after `after`. */
+  meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[];
+
+  /**
+   * Writes a memtable and resolves when it is readable. Calls may be pipelined and run in order. After a
+   * failure nothing more is written, except after a full disk (`isStoreFull`) or corruption: the caller may then retry
+   * the same memtable, before any other.
+   */
+  write(memtable: SealedMemtable): Promise<void>;
+  /** Makes everything up to the current `position` durable. */
+  sync(): Promise<void>;
+  /**
+   * Physically removes versions superseded at or before `revision`, and tombstones before it, in small
+   * background transactions. A tombstone at `revision` is kept, as in etcd, because a watch may start there.
+   * A memtable with this compactRevision must have been written first. Calls run sequentially; an aborted
+   * or crashed compaction resumes on the next call.
+   */
+  compact(
+    revision: Revision,
+    signal?: { readonly aborted: boolean },
+    pace?: CompactionPace,
+  ): Promise<CompactionProgress>;
+  /**
+   * Returns the space of the versions that compaction has removed to the file system. With `erases`, also overwrites
+   * what remains of them in the files, which rewrites most pages. Does not block reads or writes.
+   */
+  defragment(erases?: boolean): Promise<void>;
+
+  /** May be a few seconds old. */
+  sizes(): BackendSizes;
+  /** Waits for pending writes, then closes the backend. */
+  close(): Promise<void>;
+}

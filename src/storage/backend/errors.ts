@@ -1,0 +1,62 @@
+import { CorruptionError } from "../../codec/errors/etcd-error.ts";
+
+/** The database is corrupt. `message` names the file and the row or page. docs/operations/corruption.md describes what the server does. */
+export class BackendCorruptError extends CorruptionError {
+  readonly file: string;
+  /** The affected row, page or invariant, for example "log row 17". */
+  readonly location: string;
+
+  constructor(file: string, location: string, what: string, cause?: unknown) {
+    super(`backend: ${what} (${location}) in ${file}`, cause === undefined ? undefined : { cause });
+    this.name = "BackendCorruptError";
+    this.file = file;
+    this.location = location;
+  }
+
+  /** False if the read returned data that is wrong. True if it failed: SQLite reports EIO and a corrupt page with the same error. */
+  get mayBeIoError(): boolean {
+    return this.cause !== undefined;
+  }
+}
+
+/** The database is an inconsistent copy of a running one. Its rows may all be intact. */
+export class BackendCopyError extends BackendCorruptError {}
+
+/**
+ * Returns the result of `read`, or undefined if it encounters corruption. Use it for optional data; the
+ * backend has already reported the error.
+ */
+export function unlessCorrupt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof BackendCorruptError) return undefined;
+    throw error;
+  }
+}
+
+/** An I/O failure: disk full, read error or permission denied. */
+export class BackendIoError extends Error {
+  readonly file: string;
+  /** True when the disk, or a quota on it, is full. */
+  readonly diskFull: boolean;
+
+  constructor(file: string, what: string, diskFull: boolean, cause?: unknown) {
+    super(`backend: ${what} in ${file}`, cause === undefined ? undefined : { cause });
+    this.name = "BackendIoError";
+    this.file = file;
+    this.diskFull = diskFull;
+  }
+}
+
+/** Whether a write failed on a full disk. It was rolled back and can be retried. */
+export const isStoreFull = (error: unknown): error is BackendIoError =>
+  error instanceof BackendIoError && error.diskFull;
+
+/** The backend was closed, or an earlier write failed. */
+export class BackendClosedError extends Error {
+  constructor(what = "closed") {
+    super(`backend: ${what}`);
+    this.name = "BackendClosedError";
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * Writes one memtable inside the caller's transaction.
+ *
+ * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys share
+ * pages, which keeps scattered writes cheap.
+ */
+import { assert } from "../../../lib/assert.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { BackendCorruptError } from "../errors.ts";
+import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts";
+import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
+import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
+import type { KeyCollector } from "./known-keys.ts";
+import type { MemtableReader } from "./memtable-buffer.ts";
+import type { MetaWriter } from "./meta-writer.ts";
+import { isMilestone, tableOf } from "./schema.ts";
+import type { State } from "./state.ts";
+import { largeValueBytesMin } from "./value-file.ts";
+import type { ValueWriter } from "./value-writer.ts";
+import { keyName } from "./verify-row.ts";
+
+export class MemtableWriter {
+  readonly #db: SqliteDatabase;
+  readonly #file: string;
+  readonly #keys: KeyCollector;
+  readonly #importKeysMax: number;
+  /** Set during an import. */
+  #import: ImportWriter | undefined;
+  readonly #insertLog: SqliteStatement;
+  readonly #keyTables: KeyTableWriter;
+  readonly #insertLeased: SqliteStatement;
+  readonly #deleteLeased: SqliteStatement;
+  readonly #insertMilestone: SqliteStatement;
+  readonly #meta: MetaWriter;
+  readonly #values: ValueWriter;
+
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    keys: KeyCollector,
+    { meta, values }: { readonly meta: MetaWriter; readonly values: ValueWriter },
+    importKeysMax = defaultKeysMax,
+  ) {
+    this.#keys = keys;
+    this.#importKeysMax = importKeysMax;
+    this.#db = db;
+    this.#file = file;
+    this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
+    this.#keyTables = new KeyTableWriter(db, file);
+    this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
+    this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
+    this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
+    this.#meta = meta;
+    this.#values = values;
+  }
+
+  get isImporting(): boolean {
+    return this.#import !== undefined;
+  }
+
+  /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
+  apply(memtable: MemtableReader, state: State, pause: () => void): State {
+    const { rowCount } = memtable;
+    checkOrder(memtable, state);
+    this.#values.reserve(memtable.largeValueBlocks);
+    // Buffering metadata during an import is only correct if the table started empty.
+    if (memtable.importContinues && state.next_seq === 1) {
+      this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
+    }
+    if (this.#import === undefined) this.#applyRows(memtable, state.next_seq);
+    else this.#importRows(this.#import, memtable, state.next_seq, pause);
+    for (const { bucket, key, value } of memtable.changes()) this.#meta.set(bucket, key, value);
+    return {
+      ...state,
+      revision: memtable.revision,
+      applied_index: memtable.appliedIndex,
+      applied_term: memtable.appliedTerm,
+      compact_revision: memtable.compactRevision,
+      next_seq: state.next_seq + rowCount,
+    };
+  }
+
+  #applyRows(memtable: MemtableReader, firstSeq: number): void {
+    const { rowCount } = memtable;
+    const { keys, lastRowOf, before } = groupByKey(memtable);
+    const work: Work = {
+      memtable,
+      before,
+      firstSeq,
+      prev: new Float64Array(rowCount),
+      chain: new Float64Array(rowCount),
+      nextTombstone: "",
+    };
+    for (const key of keys) this.#applyKey(work, key, lastRowOf.get(key)!);
+    for (let row = 0; row < rowCount; row++) {
+      this.#appendLog(memtable, row, firstSeq + row, { prev: work.prev[row]!, chain: work.chain[row]! });
+    }
+  }
+
+  #importRows(importer: ImportWriter, memtable: MemtableReader, firstSeq: number, pause: () => void): void {
+    assert(memtable.isImport, "sqlite: regular write during an unfinished import");
+    for (let row = 0; row < memtable.rowCount; row++) {
+      if (importer.isFull) importer.flush(pause);
+      const seq = firstSeq + row;
+      this.#appendLog(memtable, row, seq, importer.add(memtable, row, seq));
+    }
+    if (memtable.importContinues) return;
+    importer.end(pause);
+    this.#import = undefined;
+  }
+
+  /**
+   * Links the new versions of one key to each other and to the stored version, and stores its metadata.
+   */
+  #applyKey(work: Work, text: string, lastRow: number): void {
+    const { memtable, before, firstSeq, prev, chain } = work;
+    // Oldest first, for the links.
+    const rows = [lastRow];
+    for (let row = before[lastRow]!; row >= 0; row = before[row]!) rows.push(row);
+    rows.reverse();
+    const key = memtable.key(lastRow);
+    const previous = this.#stored(work, text, key, memtable.version(rows[0]!) === 1);
+    let previousSeq = previous?.seq ?? 0;
+    let position = previous === undefined ? 0 : previous.chain + 1;
+    for (const row of rows) {
+      prev[row] = previousSeq;
+      chain[row] = position;
+      previousSeq = firstSeq + row;
+      if (isMilestone(position)) this.#insertMilestone.run(key, previousSeq);
+      position++;
+    }
+    const metadata = metadataOf(memtable, lastRow, firstSeq + lastRow, position - 1);
+    const storedIn = previous && tableOf(previous.version);
+    // Storing a live key fails if the key is live already, but storing a tombstone would not.
+    if (metadata.version === 0 && storedIn !== "cur" && this.#keyTables.cur.get(key))
+      throw inconsistentVersion(this.#file, key);
+    this.#keyTables.store(key, metadata, storedIn);
+    if (storedIn !== tableOf(metadata.version)) this.#keys.add(key);
+    this.#moveLease(key, previous?.lease ?? null, memtable.lease(lastRow));
+  }
+
+  #moveLease(key: Uint8Array, from: Uint8Array | null, to: Uint8Array | null): void {
+    if (from === null && to === null) return;
+    if (from !== null && to !== null && Buffer.compare(from, to) === 0) return;
+    if (from !== null && Number(this.#deleteLeased.run(from, key).changes) !== 1) {
+      throw new BackendCorruptError(
+        this.#file,
+        `key ${keyName(key)}`,
+        "the key has no row in the leased table",
+      );
+    }
+    if (to !== null) this.#insertLeased.run(to, key, leasedChecksum(to, key));
+  }
+
+  /** Reads and verifies the key's stored metadata. `creates` states that the key is not live. */
+  #stored(work: Work, text: string, key: Uint8Array, creates: boolean): StoredMetadata | undefined {
+    const { isImport } = work.memtable;
+    const { cur, tombstone } = this.#keyTables;
+    if (isImport || !creates) {
+      const row = cur.get(key);
+      if (row !== undefined) return row;
+      if (!isImport) {
+        throw new BackendCorruptError(
+          this.#file,
+          `key ${keyName(key)}`,
+          "an existing key has no row in the cur table",
+        );
+      }
+    }
+    // Keys arrive in ascending order, so one search serves all keys up to the next tombstone.
+    if (work.nextTombstone !== null && work.nextTombstone < text)
+      work.nextTombstone = tombstone.firstKeyFrom(key);
+    return work.nextTombstone === text ? tombstone.get(key) : undefined;
+  }
+
+  #appendLog(memtable: MemtableReader, row: number, seq: number, { prev, chain }: Link): void {
+    const key = memtable.key(row);
+    const bytes = memtable.value(row);
+    const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
+    const metadata = metadataOf(memtable, row, seq, chain);
+    const { main, sub, create_rev, version, lease } = metadata;
+    const checksum = metadataChecksum(metadata, prev, key);
+    const storedValueChecksum = valueChecksum(value, checksum);
+    this.#insertLog.run(
+      seq,
+      main,
+      sub,
+      create_rev,
+      version,
+      lease,
+      prev,
+      chain,
+      checksum,
+      storedValueChecksum,
+      key,
+      value,
+    );
+  }
+}
+
+/** A memtable and the links computed for its rows. */
+interface Work {
+  readonly memtable: MemtableReader;
+  /** For each row, the index of the previous row with the same key, or -1. */
+  readonly before: Int32Array;
+  /** The seq of row 0. */
+  readonly firstSeq: number;
+  /** For each row, the values of its columns `prev` and `chain`. */
+  readonly prev: Float64Array;
+  readonly chain: Float64Array;
+  /** No key between the last search and this one has a tombstone. Null if no further key has. */
+  nextTombstone: string | null;
+}
+
+function metadataOf(memtable: MemtableReader, row: number, seq: number, chain: number) {
+  return {
+    seq,
+    main: memtable.main(row),
+    sub: memtable.sub(row),
+    create_rev: memtable.createRevision(row),
+    version: memtable.version(row),
+    lease: memtable.lease(row),
+    chain,
+  };
+}
+
+function checkOrder(memtable: MemtableReader, state: State): void {
+  let main = state.revision;
+  let sub = Number.POSITIVE_INFINITY;
+  for (let row = 0; row < memtable.rowCount; row++) {
+    const rowMain = memtable.main(row);
+    const rowSub = memtable.sub(row);
+    assert(rowMain > main || (rowMain === main && rowSub > sub), `version ${rowMain}.${rowSub} is not newer`);
+    main = rowMain;
+    sub = rowSub;
+  }
+  assert(memtable.revision >= main, `revision ${memtable.revision} is older than its versions`);
+  assert(memtable.appliedIndex >= state.applied_index, "applied index decreased");
+  assert(memtable.compactRevision >= state.compact_revision, "compact revision decreased");
+}
+
+interface Grouped {
+  /** The distinct keys, sorted. */
+  readonly keys: string[];
+  readonly lastRowOf: ReadonlyMap<string, number>;
+  /** For each row, the index of the previous row with the same key, or -1. */
+  readonly before: Int32Array;
+}
+
+function groupByKey(memtable: MemtableReader): Grouped {
+  const lastRowOf = new Map<string, number>();
+  const before = new Int32Array(memtable.rowCount);
+  for (let row = 0; row < memtable.rowCount; row++) {
+    const key = memtable.keyText(row);
+    before[row] = lastRowOf.get(key) ?? -1;
+    lastRowOf.set(key, row);
+  }
+  return { keys: [...lastRowOf.keys()].sort(), lastRowOf, before };
+}

@@ -1,0 +1,108 @@
+/** `checkStore` detects inconsistencies that SQLite and the checksums miss. */
+import assert from "node:assert/strict";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { rev } from "../testing/contract-subject.ts";
+import { KnownHistory } from "../testing/known-history.ts";
+import { openLocally } from "../testing/local-client.ts";
+import { checkStore } from "./check.ts";
+import { fileName } from "./schema.ts";
+
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-check-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
+
+/** Statements that corrupt the store, each with the problem that must be reported. */
+const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
+  {
+    sql: "DELETE FROM milestone WHERE seq = (SELECT max(seq) FROM milestone)",
+    finds: /its milestone is missing/,
+  },
+  { sql: "INSERT INTO milestone VALUES (x'00', 7)", finds: /milestone: \d+ rows, \d+ expected/ },
+  {
+    sql: "DELETE FROM leased WHERE key = (SELECT min(key) FROM leased)",
+    finds: /leased: \d+ rows, \d+ expected/,
+  },
+  {
+    sql: "UPDATE leased SET lease = x'0000000000000009' WHERE key = (SELECT min(key) FROM leased)",
+    finds: /fails its checksum/,
+  },
+  {
+    sql: "DELETE FROM cur WHERE key = (SELECT min(key) FROM cur WHERE lease IS NULL)",
+    finds: /rows belong to no key/,
+  },
+  {
+    sql: "DELETE FROM log WHERE seq = (SELECT max(seq) FROM log)",
+    finds: /log: ends at row \d+, but row \d+ is next/,
+  },
+  {
+    sql: "DELETE FROM log WHERE seq = (SELECT prev FROM log WHERE prev > 400 LIMIT 1)",
+    finds: /log: rows \d+ to \d+ are missing/,
+  },
+  {
+    sql: "UPDATE log SET value = x'00' WHERE seq = (SELECT max(seq) FROM log)",
+    finds: /value fails its checksum/,
+  },
+  {
+    sql: "UPDATE log SET prev = prev - 1 WHERE seq = (SELECT max(seq) FROM log WHERE prev > 1)",
+    finds: /the metadata fails/,
+  },
+  {
+    sql: "UPDATE cur SET seq = seq - 1 WHERE key = (SELECT min(key) FROM cur)",
+    finds: /differs from log row/,
+  },
+  { sql: "UPDATE state SET revision = revision - 1", finds: /state row fails its checksum/ },
+  { sql: "UPDATE meta SET value = x'00'", finds: /meta lease .* fails its checksum/ },
+  { sql: "DELETE FROM state", finds: /state row is missing/ },
+  { sql: "DROP TABLE milestone", finds: /schema differs from the expected one/ },
+];
+
+describe("checkStore", () => {
+  const dir = join(tempDir, "store");
+  let versions = 0;
+
+  before(async () => {
+    mkdirSync(dir);
+    const store = await openLocally(dir);
+    const history = new KnownHistory({ seed: 3, keys: 60, transactionsMax: 30, compactions: 0 });
+    for (let i = 0; i < 30; i++) await store.write(history.next());
+    const { revision, appliedIndex, appliedTerm } = store.position;
+    const compactRevision = rev(100);
+    await store.write({ versions: [], meta: [], appliedIndex, appliedTerm, revision, compactRevision });
+    await store.compact(compactRevision);
+    versions = store.history({ revision: rev(0), sub: 0 }, 1e6, Number.POSITIVE_INFINITY).length;
+    await store.close();
+  });
+
+  it("accepts an intact store", async () => {
+    const parts = new Set<string>();
+    const report = await checkStore(dir, undefined, (part) => parts.add(part));
+    assert.deepEqual([...parts], ["structure"], "a small store reports only the first phase");
+    assert.deepEqual(report.problems, []);
+    assert.equal(report.versions, versions);
+    assert.ok(report.keys > 40 && report.keys <= 60);
+    assert.equal(report.state?.compacted_revision, 100);
+  });
+
+  it("reports a missing store", async () => {
+    assert.match((await checkStore(join(tempDir, "nowhere"))).problems[0]!, /missing/);
+  });
+
+  for (const [i, { sql, finds }] of changes.entries()) {
+    it(`finds: ${sql}`, async () => {
+      const copy = join(tempDir, `changed-${i}`);
+      mkdirSync(copy);
+      copyFileSync(join(dir, fileName), join(copy, fileName));
+      const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });
+      db.exec(sql);
+      db.close();
+      const { problems } = await checkStore(copy);
+      assert.ok(
+        problems.some((problem) => finds.test(problem)),
+        problems.slice(0, 5).join("\n") || "nothing",
+      );
+    });
+  }
+});

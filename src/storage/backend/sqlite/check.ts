@@ -1,0 +1,401 @@
+/**
+ * Read-only check of an entire store: SQLite's structure, every checksum, and the consistency of `log`,
+ * `cur`, `tombstone`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
+ */
+
+import { existsSync, rmSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
+import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import type { BinaryKey } from "../backend.ts";
+import { BackendCopyError, BackendCorruptError } from "../errors.ts";
+import { ValueFileCheck } from "./check-values.ts";
+import { curRow, leasedChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
+import { confirmStoreRead } from "./confirm.ts";
+import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
+import { isCorrupt, toBackendError } from "./failures.ts";
+import { blocksBucket } from "./free-blocks.ts";
+import { headerProblems } from "./header.ts";
+import type { WorkerStart } from "./protocol.ts";
+import {
+  type CurRow,
+  fileName,
+  headTableNames,
+  isMilestone,
+  type KeyTableName,
+  type LeasedRow,
+  type LogMetadataRow,
+  type LogRow,
+  type MetaRow,
+  tableOf,
+} from "./schema.ts";
+import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
+import { readState, type State } from "./state.ts";
+import { keyName } from "./verify-row.ts";
+
+export interface StoreReport {
+  /** Up to 100 problem descriptions; empty if the store is intact. */
+  readonly problems: readonly string[];
+  /**
+   * Whether the problems can be attributed to rows that fail their checksums. A copy that mixes pages from
+   * different times has no such rows.
+   */
+  readonly hasOnlyCorruptRows?: boolean;
+  readonly versions: number;
+  readonly keys: number;
+  /** Undefined if it could not be read. */
+  readonly state: State | undefined;
+  /** The rows of each bucket. The modules that own the buckets validate their contents. */
+  readonly meta: ReadonlyMap<string, Map<BinaryKey, Uint8Array>>;
+}
+
+const problemsMax = 100;
+const cacheBytes = 16 * 1024 * 1024;
+
+/** Aborts a check that has reached `problemsMax`. */
+class ProblemLimitReached extends Error {}
+
+/** Called periodically with the current phase and its progress. `total` is 0 if unknown. */
+export type OnCheckProgress = (what: string, done: number, total: number) => void;
+
+const rowsPerReport = 4096;
+
+/**
+ * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
+ * problems, once a second check has confirmed them.
+ */
+export function checkStore(
+  dir: string,
+  driver?: SqliteDriverName,
+  onProgress?: OnCheckProgress,
+): Promise<StoreReport> {
+  return confirmStoreRead(
+    join(dir, fileName),
+    () => checkOnce(dir, driver, onProgress),
+    ({ problems }) => problems.join() || undefined,
+  );
+}
+
+/** `checkStore` without confirmation. */
+export async function checkOnce(
+  dir: string,
+  driver?: SqliteDriverName,
+  onProgress: OnCheckProgress = () => {},
+): Promise<StoreReport> {
+  const file = join(dir, fileName);
+  if (!existsSync(file))
+    return { problems: [`${file} is missing`], versions: 0, keys: 0, state: undefined, meta: new Map() };
+  const problems: string[] = [];
+  let check: StoreCheck | undefined;
+  let hasOnlyCorruptRows = false;
+  try {
+    problems.push(...headerProblems(file));
+    const isHeaderValid = problems.length === 0;
+    const db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    const values = new ValueFileCheck(file);
+    try {
+      check = new StoreCheck(db, file, values, problems, onProgress);
+      check.run();
+      hasOnlyCorruptRows = isHeaderValid && check.hasOnlyCorruptRows;
+    } finally {
+      values.close();
+      db.close();
+    }
+  } catch (error) {
+    if (!(error instanceof ProblemLimitReached)) problems.push(toBackendError(error, file).message);
+  }
+  const { versions = 0, keys = 0, state, meta = new Map() } = check ?? {};
+  return { problems, hasOnlyCorruptRows, versions, keys, state, meta };
+}
+
+/**
+ * Runs `checkStore` if the database appears to have been copied while it was open. A copy made after a crash
+ * or from a file system snapshot passes. So does a database whose only problems are corrupt rows, because
+ * reads detect those. Call this before opening the database for writing, which would checkpoint the -wal file
+ * into it. A store that `isSuspect` is checked in any case. Returns whether a check ran and found no problem.
+ * @throws BackendCorruptError if the files are inconsistent.
+ */
+export async function verifyBeforeOpen({ file, driver, isSuspect }: WorkerStart): Promise<boolean> {
+  if (!existsSync(file)) return false;
+  const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size;
+  try {
+    const ErrorType = await errorTypeIfCopied(file, driver, walBytes);
+    if (ErrorType === undefined && !isSuspect) return false;
+    const { problems, hasOnlyCorruptRows } = await checkStore(dirname(file), driver);
+    const [problem] = problems;
+    if (ErrorType === undefined || problem === undefined || hasOnlyCorruptRows) return problem === undefined;
+    throw new ErrorType(
+      file,
+      problem,
+      "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
+    );
+  } finally {
+    // A read-only connection leaves these files behind, and the next start would treat them as evidence of a
+    // crash.
+    if (walBytes === undefined) for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
+  }
+}
+
+/** Undefined unless the database appears to be a copy. */
+async function errorTypeIfCopied(
+  file: string,
+  driver: SqliteDriverName | undefined,
+  walBytes: number | undefined,
+): Promise<typeof BackendCorruptError | undefined> {
+  requireDiskSpace(file);
+  let db: SqliteDatabase | undefined;
+  try {
+    db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
+    return isOtherFile(db, file) ? BackendCopyError : BackendCorruptError;
+  } catch (error) {
+    // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
+    // -wal file).
+    return walBytes !== undefined && isCorrupt(error) ? BackendCorruptError : undefined;
+  } finally {
+    db?.close();
+  }
+}
+
+class StoreCheck {
+  readonly #db: SqliteDatabase;
+  readonly #file: string;
+  readonly #values: ValueFileCheck;
+  readonly #problems: string[];
+  readonly #onProgress: OnCheckProgress;
+  readonly #logMetadata: SqliteStatement<LogMetadataRow>;
+  readonly #milestone: SqliteStatement<{ seq: number }>;
+  state: State | undefined;
+  readonly meta = new Map<string, Map<BinaryKey, Uint8Array>>();
+  versions = 0;
+  keys = 0;
+  /** Rows of `log` that another row references as `prev`. */
+  #linked = 0;
+  /**
+   * Sum, modulo 2^32, of the seqs in `log` minus the seqs that `cur` and the `prev` links refer to. It ends
+   * at 0 if each row has exactly one reference.
+   */
+  #unreferenced = 0;
+  #milestones = 0;
+  /** Keys attached to a lease. */
+  #leased = 0;
+  #corruptValues = 0;
+  /** Rows with a corrupt key or link. They also break the checks between tables. */
+  #corruptMetadataRows = 0;
+  #hasCorruptPages = false;
+
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    values: ValueFileCheck,
+    problems: string[],
+    onProgress: OnCheckProgress,
+  ) {
+    this.#values = values;
+    this.#db = db;
+    this.#file = file;
+    this.#problems = problems;
+    this.#onProgress = onProgress;
+    verify(db, file);
+    this.#logMetadata =
+      db.prepare(`SELECT seq, main, sub, create_rev, version, lease, prev, chain, head_check, key
+      FROM log WHERE seq = +?`);
+    this.#milestone = db.prepare("SELECT seq FROM milestone WHERE key = +? AND seq = +?");
+  }
+
+  get hasOnlyCorruptRows(): boolean {
+    if (this.#hasCorruptPages) return false;
+    return this.#corruptMetadataRows > 0 || this.#corruptValues === this.#problems.length;
+  }
+
+  run(): void {
+    this.#onProgress("structure", 0, 0);
+    this.#checkStructure();
+    const state = readState(this.#db, this.#file);
+    this.state = state;
+    this.#checkState(state);
+    this.#checkLog(state);
+    for (const table of headTableNames) this.#checkKeyTable(table, state);
+    this.#checkDisjoint();
+    this.#checkMilestones();
+    this.#checkLeased();
+    this.#checkMeta();
+    for (const problem of this.#values.allocationProblems(this.#db)) this.#report(problem);
+    if (this.versions !== this.keys + this.#linked) {
+      const extra = this.versions - this.keys - this.#linked;
+      this.#report(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
+    } else if (this.#unreferenced !== 0 && this.#problems.length === this.#corruptValues) {
+      this.#report("cur: a key points to a superseded version");
+    }
+    if (this.#problems.length > this.#corruptValues) return;
+    for (const problem of sealProblems(this.#db, this.#file, state)) this.#report(problem);
+  }
+
+  #corruptMetadata(problem: string): void {
+    this.#corruptMetadataRows++;
+    this.#report(problem);
+  }
+
+  #report(problem: string): void {
+    this.#problems.push(problem);
+    if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
+  }
+
+  /** Runs SQLite's integrity check. */
+  #checkStructure(): void {
+    const rows = this.#db
+      .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
+      .all();
+    for (const { integrity_check: problem } of rows) {
+      if (problem === "ok") continue;
+      // Key order errors can be caused by one corrupt key. Any other error means a corrupt page.
+      this.#hasCorruptPages ||= !problem.includes("PRIMARY KEY order");
+      this.#report(`sqlite: ${problem}`);
+    }
+  }
+
+  #checkState(state: State): void {
+    const { revision, compact_revision, compacted_revision, compact_seq, next_seq } = state;
+    if (compact_revision > revision) this.#report("state: the compact revision is beyond the revision");
+    if (compacted_revision > compact_revision)
+      this.#report("state: the compacted revision is beyond the compact revision");
+    if (compact_seq >= next_seq) this.#report("state: compaction is beyond the log");
+  }
+
+  #checkLog(state: State): void {
+    let before: LogRow | undefined;
+    // The first row of `log` that compaction must not have removed.
+    const firstKept = this.#db
+      .prepare<{ seq: number }>("SELECT seq FROM log WHERE main > +? ORDER BY seq LIMIT 1")
+      .get(state.compact_revision)?.seq;
+    for (const row of this.#db.prepare<LogRow>("SELECT * FROM log ORDER BY seq").iterate()) {
+      if (++this.versions % rowsPerReport === 0) this.#onProgress("versions", row.seq, state.next_seq);
+      this.#unreferenced = (this.#unreferenced + row.seq) >>> 0;
+      this.#checkLogRow(row, state, before);
+      this.#checkLink(row, state, firstKept ?? state.next_seq);
+      before = row;
+    }
+    const latest = before?.main ?? 1;
+    if (latest > state.compact_revision && (before?.seq ?? 0) + 1 !== state.next_seq) {
+      this.#report(`log: ends at row ${before?.seq}, but row ${state.next_seq} is next`);
+    }
+  }
+
+  #checkLogRow(row: LogRow, state: State, before: LogRow | undefined): void {
+    const name = `log row ${row.seq}`;
+    if (metadataChecksum(row, row.prev, row.key) !== row.head_check)
+      this.#corruptMetadata(`${name}: the metadata fails its checksum`);
+    if (valueChecksum(row.value, row.head_check) !== row.value_check) {
+      this.#corruptValues++;
+      this.#report(`${name}: the value fails its checksum`);
+    } else if (typeof row.value === "string") {
+      // Not counted as a corrupt row: files that were copied at different times fail in the same way.
+      const problem = this.#values.valueProblem(row.seq, row.value);
+      if (problem !== undefined) this.#report(problem);
+    }
+    if (row.main > state.revision) this.#report(`${name}: revision ${row.main} is beyond ${state.revision}`);
+    if (row.seq >= state.next_seq) this.#report(`${name}: beyond the next row ${state.next_seq}`);
+    if (row.create_rev > row.main) this.#report(`${name}: created after it was written`);
+    if (row.version === 0 && (row.create_rev !== 0 || row.lease !== null || row.value.length > 0)) {
+      this.#report(`${name}: a tombstone with fields of a live version`);
+    }
+    if (!before) return;
+    if (row.main < before.main || (row.main === before.main && row.sub <= before.sub)) {
+      this.#report(`${name}: revision ${row.main}.${row.sub} after ${before.main}.${before.sub}`);
+    }
+    if (before.main > state.compact_revision && row.seq !== before.seq + 1) {
+      this.#report(`log: rows ${before.seq + 1} to ${row.seq - 1} are missing`);
+    }
+  }
+
+  /** Checks a row's `prev`, `chain` and milestone, and that compaction removed what it should have. */
+  #checkLink(row: LogRow, state: State, firstKept: number): void {
+    const name = `log row ${row.seq}`;
+    if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq)
+      this.#report(`${name}: invalid link to the previous version`);
+    if (isMilestone(row.chain)) {
+      this.#milestones++;
+      if (!this.#milestone.get(row.key, row.seq)) this.#report(`${name}: its milestone is missing`);
+    }
+    const wasVisited = row.seq <= state.compact_seq;
+    if (wasVisited && row.version === 0)
+      this.#report(`${name}: a tombstone that compaction should have removed`);
+    if (row.prev === 0) return;
+    const previous = this.#logMetadata.get(row.prev);
+    if (!previous) {
+      if (row.prev >= firstKept) this.#report(`${name}: its previous version, row ${row.prev}, is missing`);
+      return;
+    }
+    this.#linked++;
+    this.#unreferenced = (this.#unreferenced - row.prev) >>> 0;
+    if (wasVisited)
+      this.#report(`log row ${row.prev}: a superseded version that compaction should have removed`);
+    if (Buffer.compare(previous.key, row.key) !== 0) this.#report(`${name}: linked to another key's version`);
+    if (previous.chain !== row.chain - 1) this.#report(`${name}: its chain number is not consecutive`);
+  }
+
+  #checkKeyTable(table: KeyTableName, state: State): void {
+    for (const row of this.#db.prepare<CurRow>(`SELECT * FROM ${table} ORDER BY key`).iterate()) {
+      // Every key has a version, so the version count is an upper bound.
+      if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
+      const name = `${table} ${keyName(row.key)}`;
+      if (metadataChecksum(row, curRow, row.key) !== row.head_check)
+        this.#corruptMetadata(`${name}: fails its checksum`);
+      else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
+      this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
+      if (row.lease !== null) this.#leased++;
+      if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
+      const version = this.#logMetadata.get(row.seq);
+      if (!version) this.#report(`${name}: points to log row ${row.seq}, which is missing`);
+      else if (!sameMetadata(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
+    }
+  }
+
+  #checkDisjoint(): void {
+    const both = this.#db.prepare<{ key: Uint8Array }>(
+      "SELECT key FROM tombstone CROSS JOIN cur USING (key)",
+    );
+    for (const { key } of both.iterate()) this.#report(`tombstone ${keyName(key)}: the key is also live`);
+  }
+
+  #checkMilestones(): void {
+    const stored = this.#db.prepare<{ n: number }>("SELECT count(*) AS n FROM milestone").get()!.n;
+    if (stored !== this.#milestones) this.#report(`milestone: ${stored} rows, ${this.#milestones} expected`);
+  }
+
+  #checkLeased(): void {
+    const find = this.#db.prepare<{ lease: Uint8Array | null }>("SELECT lease FROM cur WHERE key = +?");
+    let stored = 0;
+    for (const row of this.#db.prepare<LeasedRow>("SELECT * FROM leased").iterate()) {
+      stored++;
+      const name = `leased ${keyName(row.key)}`;
+      if (leasedChecksum(row.lease, row.key) !== row.row_check)
+        this.#corruptMetadata(`${name}: fails its checksum`);
+      const lease = find.get(row.key)?.lease;
+      if (!lease || Buffer.compare(lease, row.lease) !== 0)
+        this.#report(`${name}: the lease differs from the key's lease`);
+    }
+    if (stored !== this.#leased) this.#report(`leased: ${stored} rows, ${this.#leased} expected`);
+  }
+
+  #checkMeta(): void {
+    for (const row of this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").iterate()) {
+      if (metaRowChecksum(row.bucket, row.key, row.value) !== row.row_check) {
+        this.#report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
+        continue;
+      }
+      if (row.bucket === sealBucket || row.bucket === blocksBucket) continue;
+      const bucket = this.meta.get(row.bucket) ?? new Map<BinaryKey, Uint8Array>();
+      this.meta.set(row.bucket, bucket.set(toBinaryKey(row.key), row.value));
+    }
+  }
+}
+
+function sameMetadata(a: CurRow, b: LogMetadataRow): boolean {
+  const sameLease =
+    a.lease === null ? b.lease === null : b.lease !== null && Buffer.compare(a.lease, b.lease) === 0;
+  const sameNumbers =
+    a.main === b.main && a.sub === b.sub && a.create_rev === b.create_rev && a.version === b.version;
+  return sameLease && sameNumbers && a.chain === b.chain && Buffer.compare(a.key, b.key) === 0;
+}

@@ -1,0 +1,163 @@
+/**
+ * Physical compaction, in time slices.
+ *
+ * Each version at or before the compact revision supersedes its `prev`, which is deleted. A tombstone before
+ * that revision is deleted too, along with the key's row in `tombstone` unless the key was recreated. One pass over
+ * `log`, starting where the last compaction ended, is therefore enough. Only the versions at the compact
+ * revision are scanned again by the next compaction.
+ *
+ * Superseded versions are scattered across the file, so each round first collects them and then deletes them
+ * in `seq` order, which writes each page once. `compact_seq` advances when a round completes. A version is
+ * always deleted after those it superseded, so a round interrupted by a crash can be repeated.
+ *
+ * Reads at or above the compact revision never need a deleted row and can run concurrently.
+ */
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { isMilestone, type LogMetadataRow } from "./schema.ts";
+import type { State } from "./state.ts";
+import { type ReferenceRow, referenceColumns, type ValueWriter } from "./value-writer.ts";
+import { isMetadataIntact, verifyLogMetadata } from "./verify-row.ts";
+
+/** Rows processed between clock checks. */
+const rowsPerBatch = 200;
+
+/** Approximate number of versions removed per round. */
+const roundRows = 1_000_000;
+
+/** One slice of a compaction. */
+export interface CompactRequest {
+  readonly revision: number;
+  readonly budgetMs: number;
+  /** Maximum number of versions to remove. */
+  readonly rowsMax: number;
+}
+
+export interface CompactionSlice {
+  readonly state: State;
+  readonly removed: number;
+  readonly done: boolean;
+}
+
+interface Round {
+  readonly revision: number;
+  /** The seq after which the scan resumes. */
+  at: number;
+  /** The value of `compact_seq` once the round completes. */
+  compactSeq: number;
+  /** Whether this round reaches the compact revision. */
+  isLast: boolean;
+  /** The seqs to delete. */
+  obsolete: number[];
+  /** The same seqs, sorted, once the scan is complete. */
+  ordered: Float64Array | undefined;
+  /** The number of entries of `ordered` already processed. */
+  done: number;
+}
+
+function newRound(revision: number, at: number, compactSeq: number): Round {
+  return { revision, at, compactSeq, isLast: false, obsolete: [], ordered: undefined, done: 0 };
+}
+
+export class Compactor {
+  readonly #file: string;
+  readonly #values: ValueWriter;
+  #round: Round | undefined;
+  readonly #next: SqliteStatement<LogMetadataRow>;
+  readonly #metadata: SqliteStatement<LogMetadataRow & ReferenceRow>;
+  readonly #deleteLog: SqliteStatement;
+  readonly #deleteTombstone: SqliteStatement;
+  readonly #deleteMilestone: SqliteStatement;
+  /** Statements for a row whose key is corrupt. They match by seq and scan the entire table. */
+  readonly #deleteTombstoneOf: SqliteStatement;
+  readonly #deleteMilestoneOf: SqliteStatement;
+
+  constructor(db: SqliteDatabase, file: string, values: ValueWriter) {
+    this.#values = values;
+    this.#file = file;
+    const columns = "seq, main, sub, create_rev, version, lease, prev, chain, key";
+    this.#next = db.prepare(`SELECT ${columns}, head_check FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
+    this.#metadata = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
+    this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
+    this.#deleteTombstone = db.prepare("DELETE FROM tombstone WHERE key = +? AND seq = +?");
+    this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
+    this.#deleteTombstoneOf = db.prepare("DELETE FROM tombstone WHERE seq = +?");
+    this.#deleteMilestoneOf = db.prepare("DELETE FROM milestone WHERE seq = +?");
+  }
+
+  /**
+   * Compacts for about `budgetMs` or until `rowsMax` versions are removed, inside the caller's transaction.
+   * The caller must store the returned state.
+   */
+  slice(state: State, { revision, budgetMs, rowsMax }: CompactRequest): CompactionSlice {
+    const start = performance.now();
+    let { compact_seq, compacted_revision } = state;
+    let removed = 0;
+    while (revision > compacted_revision && removed < rowsMax && performance.now() - start < budgetMs) {
+      if (this.#round?.revision !== revision) this.#round = newRound(revision, compact_seq, compact_seq);
+      const round = this.#round;
+      if (round.ordered === undefined) {
+        this.#collect(round);
+      } else if (round.done < round.ordered.length) {
+        removed += this.#remove(round, Math.min(rowsPerBatch, rowsMax - removed));
+      } else {
+        compact_seq = round.compactSeq;
+        if (round.isLast) compacted_revision = revision;
+        this.#round = round.isLast ? undefined : newRound(revision, round.at, compact_seq);
+      }
+    }
+    return {
+      state: { ...state, compact_seq, compacted_revision },
+      removed,
+      done: revision <= compacted_revision,
+    };
+  }
+
+  /** Discards the current round after a rollback. */
+  resetRound(): void {
+    this.#round = undefined;
+  }
+
+  /** Scans the next batch for versions to delete. */
+  #collect(round: Round): void {
+    const { revision, obsolete } = round;
+    let scanned = 0;
+    // SQLite does not know that `main` increases with `seq`, so the loop stops at the first newer row itself.
+    for (const row of this.#next.iterate(round.at, rowsPerBatch)) {
+      if (row.main > revision) break;
+      verifyLogMetadata(row, this.#file);
+      scanned++;
+      round.at = row.seq;
+      if (row.chain > 0) obsolete.push(row.prev);
+      if (row.main === revision) continue;
+      round.compactSeq = row.seq;
+      if (row.version === 0) obsolete.push(row.seq);
+    }
+    round.isLast = scanned < rowsPerBatch;
+    if (!round.isLast && obsolete.length < roundRows) return;
+    round.ordered = Float64Array.from(obsolete).sort();
+    round.obsolete = [];
+  }
+
+  /** Deletes up to `limit` versions and their rows in other tables. Returns how many still existed. */
+  #remove(round: Round, limit: number): number {
+    const seqs = round.ordered!.subarray(round.done, round.done + limit);
+    round.done += seqs.length;
+    let removed = 0;
+    for (const seq of seqs) {
+      const row = this.#metadata.get(seq);
+      if (!row) continue;
+      this.#deleteLog.run(seq);
+      this.#values.free(row);
+      removed++;
+      if (!isMetadataIntact(row)) {
+        // Corruption in an obsolete version is harmless, but its key cannot be trusted.
+        this.#deleteTombstoneOf.run(seq);
+        this.#deleteMilestoneOf.run(seq);
+        continue;
+      }
+      if (row.version === 0) this.#deleteTombstone.run(row.key, seq);
+      if (isMilestone(row.chain)) this.#deleteMilestone.run(row.key, seq);
+    }
+    return removed;
+  }
+}

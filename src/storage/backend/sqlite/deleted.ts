@@ -1,0 +1,222 @@
+/**
+ * Finds the keys that were deleted after a revision. A scan or count at that revision needs them in addition to
+ * the rows of `cur`.
+ *
+ * Most such reads are only slightly behind, so the latest deletions are kept in memory, and the read's cost does
+ * not depend on the number of older tombstones. Reads at earlier revisions search the span in `tombstone`.
+ */
+import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
+import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "../backend.ts";
+import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
+import { lastSub, type PastReader, pastVisitsMax } from "./past.ts";
+import type { ReadTransaction } from "./read-transaction.ts";
+import type { CurRow } from "./schema.ts";
+import { outOfOrder, verifyCur } from "./verify-row.ts";
+
+/** Memory for recent deletions: about 8,000 keys of 50 bytes. */
+const recentBytesMax = 1024 * 1024;
+const deletionOverheadBytes = 80;
+
+/** The deleted key was live at most from revision `from` until just before `until`. */
+interface Deletion {
+  readonly key: BinaryKey;
+  from: number;
+  readonly until: number;
+}
+
+export interface DeletedPart {
+  /** Verified rows of `tombstone`, in scan order. */
+  readonly rows: readonly CurRow[];
+  /** The part of the span that was not searched. */
+  readonly rest: KeySpan | undefined;
+}
+
+export interface DeletedSearch {
+  readonly span: KeySpan;
+  readonly revision: number;
+  readonly descending: boolean;
+  /** Maximum number of tombstones to visit. */
+  readonly visits: number;
+}
+
+const none: DeletedPart = { rows: [], rest: undefined };
+
+/**
+ * The checksums of skipped tombstones are not verified, so two columns that increase together must agree that a
+ * tombstone is old. IS NOT TRUE also selects a row in which corruption has made the condition NULL.
+ */
+const isNewer = "(main <= +? AND seq <= +?) IS NOT TRUE";
+
+interface WalkStatements {
+  readonly summary: SqliteStatement<{ visited: number; newer: number; last: Uint8Array }>;
+  readonly newer: SqliteStatement<CurRow>;
+}
+
+export class DeletedReader {
+  readonly #db: SqliteDatabase;
+  readonly #file: string;
+  readonly #transaction: ReadTransaction;
+  readonly #past: PastReader;
+  readonly #table: KeyTable;
+  readonly #walks = new Map<string, WalkStatements>();
+  /** All deletions after `#recentAfter` up to `#recordedRevision`, oldest first. */
+  readonly #recent: Deletion[] = [];
+  #recentBytes = 0;
+  #recentAfter: number;
+  #recordedRevision: number;
+
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    transaction: ReadTransaction,
+    past: PastReader,
+    revision: number,
+  ) {
+    this.#db = db;
+    this.#file = file;
+    this.#transaction = transaction;
+    this.#past = past;
+    this.#table = new KeyTable(db, file, "tombstone");
+    this.#recentAfter = revision;
+    this.#recordedRevision = revision;
+  }
+
+  /** Records the deletions of a memtable before it is written. A retried memtable is ignored. */
+  record({ versions, revision }: SealedMemtable): void {
+    if (revision <= this.#recordedRevision) return;
+    this.#recordedRevision = revision;
+    const added: Deletion[] = [];
+    const withoutStart = new Map<BinaryKey, Deletion>();
+    let addedBytes = 0;
+    for (let at = versions.length - 1; at >= 0 && addedBytes <= recentBytesMax; at--) {
+      const { key, version, modRevision } = versions[at]!;
+      if (version === 0) {
+        const deletion = { key, from: 0, until: modRevision };
+        added.push(deletion);
+        withoutStart.set(key, deletion);
+        addedBytes += bytesOf(deletion);
+      } else if (withoutStart.size > 0) {
+        const deletion = withoutStart.get(key);
+        if (deletion === undefined) continue;
+        deletion.from = versions[at]!.createRevision;
+        withoutStart.delete(key);
+      }
+    }
+    for (const deletion of added.reverse()) this.#recent.push(deletion);
+    this.#recentBytes += addedBytes;
+    // If the loop stopped early, this also evicts the oldest of `added`, and so covers the deletions before it.
+    let evicted = 0;
+    for (; this.#recentBytes > recentBytesMax; evicted++) {
+      this.#recentBytes -= bytesOf(this.#recent[evicted]!);
+      this.#recentAfter = this.#recent[evicted]!.until;
+    }
+    this.#recent.splice(0, evicted);
+  }
+
+  /** Returns up to `pastVisitsMax` tombstones, which include those of the keys that were live at the revision. */
+  find(search: DeletedSearch): DeletedPart {
+    const { revision } = search;
+    const lastDeletion = this.#recent.at(-1)?.until ?? this.#recentAfter;
+    if (revision >= lastDeletion || !this.#transaction.isAfter(revision)) return none;
+    return revision >= this.#recentAfter ? this.#findRecent(search) : this.#findInTable(search);
+  }
+
+  #findRecent({ span, revision, descending }: DeletedSearch): DeletedPart {
+    const first = new FirstKeys(span, descending);
+    const recent = this.#recent;
+    // Keys are often deleted in key order, which is the best order to add them in.
+    const start = recent.findLastIndex(({ until }) => until <= revision) + 1;
+    for (let step = 0; step < recent.length - start; step++) {
+      const { key, from } = recent[descending ? recent.length - 1 - step : start + step]!;
+      if (from <= revision) first.add(key);
+    }
+    const { keys, rest } = first.result();
+    const rows: CurRow[] = [];
+    for (const key of keys) {
+      // A key without a tombstone is in `cur`: it was re-created, or its deletion is not committed yet.
+      const row = this.#table.verifyAround(fromBinaryKey(key));
+      if (row !== undefined) rows.push(row);
+    }
+    return { rows, rest };
+  }
+
+  #findInTable({ span, revision, descending, visits }: DeletedSearch): DeletedPart {
+    const from = fromBinaryKey(span.from);
+    const to = span.to === undefined ? undefined : fromBinaryKey(span.to);
+    const walk: SqliteParameter[] = to === undefined ? [from, visits] : [from, to, visits];
+    const statements = this.#walkStatements(to !== undefined, descending);
+    // A corrupt key can misdirect the initial seek or end the walk early.
+    const start = descending ? to : from;
+    if (start) this.#table.verifyAround(start);
+    const seq = this.#past.seqOf(revision, lastSub);
+    const { visited, newer, last } = statements.summary.get(revision, seq, ...walk)!;
+    if (visited === 0) return none;
+    if (!(last instanceof Uint8Array) || !this.#table.verifyAround(last)) {
+      throw outOfOrder(this.#file, "tombstone", last);
+    }
+    if (!descending) this.#table.verifyAround(justAbove(last));
+    const rows = newer === 0 ? [] : statements.newer.all(...walk, revision, seq);
+    for (const [at, row] of rows.entries()) {
+      verifyCur(row, row.key, this.#file, "tombstone");
+      const isInOrder = at === 0 || Buffer.compare(row.key, rows[at - 1]!.key) === (descending ? -1 : 1);
+      if (!isInOrder) throw outOfOrder(this.#file, "tombstone", row.key);
+    }
+    if (rows.length === newer && visited < visits) return { rows, rest: undefined };
+    const end = rows.length === newer ? last : (rows.at(-1)?.key ?? last);
+    return { rows, rest: spanAfter(span, toBinaryKey(end), descending) };
+  }
+
+  #walkStatements(hasEnd: boolean, descending: boolean): WalkStatements {
+    const walk = `FROM tombstone WHERE key >= +?${hasEnd ? " AND key < +?" : ""}
+      ORDER BY key ${descending ? "DESC" : "ASC"} LIMIT +?`;
+    let statements = this.#walks.get(walk);
+    if (statements === undefined) {
+      statements = {
+        summary: this.#db.prepare(`SELECT count(*) AS visited, sum(newer) AS newer,
+          ${descending ? "min" : "max"}(key) AS last FROM (SELECT key, ${isNewer} AS newer ${walk})`),
+        newer: this.#db.prepare(
+          `SELECT * FROM (SELECT ${curColumns} ${walk}) WHERE ${isNewer} LIMIT ${pastVisitsMax}`,
+        ),
+      };
+      this.#walks.set(walk, statements);
+    }
+    return statements;
+  }
+}
+
+const bytesOf = ({ key }: Deletion): number => key.length + deletionOverheadBytes;
+
+/** Selects the first `pastVisitsMax` distinct keys of a span, in scan order, without sorting all of them. */
+class FirstKeys {
+  readonly #span: KeySpan;
+  readonly #descending: boolean;
+  #keys: BinaryKey[] = [];
+  /** The last key that is kept, once later ones have been dropped. */
+  #last: BinaryKey | undefined;
+
+  constructor(span: KeySpan, descending: boolean) {
+    this.#span = span;
+    this.#descending = descending;
+  }
+
+  add(key: BinaryKey): void {
+    const { from, to } = this.#span;
+    if (this.#last !== undefined && (this.#descending ? key < this.#last : key > this.#last)) return;
+    if (key < from || (to !== undefined && key >= to)) return;
+    if (this.#keys.push(key) === 2 * pastVisitsMax) this.#trim();
+  }
+
+  result(): { keys: BinaryKey[]; rest: KeySpan | undefined } {
+    this.#trim();
+    const rest = this.#last === undefined ? undefined : spanAfter(this.#span, this.#last, this.#descending);
+    return { keys: this.#keys, rest };
+  }
+
+  #trim(): void {
+    const keys = [...new Set(this.#keys)].sort();
+    if (this.#descending) keys.reverse();
+    if (keys.length > pastVisitsMax) this.#last = keys[pastVisitsMax - 1];
+    this.#keys = keys.slice(0, pastVisitsMax);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
+ * order, so updating `cur` per memtable would rewrite pages across the whole table. Instead, the latest
+ * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
+ * the import completes.
+ *
+ * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
+ * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
+ */
+import { assert } from "../../../lib/assert.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { BackendCorruptError } from "../errors.ts";
+import { leasedChecksum } from "./checksums.ts";
+import { KeyFilter } from "./key-filter.ts";
+import { KeyTableWriter } from "./key-tables.ts";
+import type { MemtableReader } from "./memtable-buffer.ts";
+import { isMilestone, type KeyTableName, tableOf } from "./schema.ts";
+import { keyName } from "./verify-row.ts";
+
+/** Maximum number of keys with buffered metadata. */
+export const defaultKeysMax = 2 ** 18;
+/** Maximum total size of the buffered keys. */
+const keyBytesMax = 32 * 1024 * 1024;
+/** Maximum number of buffered milestones. */
+const milestonesMax = 2 ** 17;
+/** Size of the Bloom filter; sufficient for 10,000,000 keys. */
+const filterBytes = 16 * 1024 * 1024;
+/** Keys written between pauses. */
+const keysPerPause = 16_384;
+
+const columns = 6;
+const [mainAt, createAt, versionAt, subAt, seqAt, chainAt] = [0, 1, 2, 3, 4, 5] as const;
+
+/** The columns `prev` and `chain` of a new row of the log: zeros for the first version of a key. */
+export interface Link {
+  readonly prev: number;
+  readonly chain: number;
+}
+
+const noLink: Link = { prev: 0, chain: 0 };
+
+export class ImportWriter {
+  readonly #file: string;
+  readonly #keysMax: number;
+  readonly #keyTables: KeyTableWriter;
+  readonly #insertLeased: SqliteStatement;
+  readonly #deleteLeased: SqliteStatement;
+  readonly #insertMilestone: SqliteStatement;
+  /** Maps each key to the row of `#numbers` that holds its latest metadata. */
+  readonly #slots = new Map<string, number>();
+  readonly #numbers: Float64Array;
+  /** The lease of each key that has one, by slot. */
+  readonly #leases = new Map<number, Uint8Array>();
+  /** The leases of rows in `cur` that are about to be replaced, by slot. */
+  readonly #replaced = new Map<number, Uint8Array>();
+  /** The table that has earlier metadata of the key, by slot. */
+  #storedIn: (KeyTableName | undefined)[] = [];
+  #milestones: { readonly key: string; readonly seq: number }[] = [];
+  #keyBytes = 0;
+  /** Bloom filter of the keys in `cur`; undefined until the first flush. */
+  #known: KeyFilter | undefined;
+
+  constructor(db: SqliteDatabase, file: string, keysMax: number) {
+    this.#keysMax = keysMax;
+    this.#numbers = new Float64Array(keysMax * columns);
+    this.#file = file;
+    this.#keyTables = new KeyTableWriter(db, file);
+    this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
+    this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
+    this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
+  }
+
+  /** Whether `flush` must be called before the next `add`. */
+  get isFull(): boolean {
+    const isLong = this.#keyBytes >= keyBytesMax || this.#milestones.length >= milestonesMax;
+    return isLong || this.#slots.size >= this.#keysMax;
+  }
+
+  /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
+  add(memtable: MemtableReader, row: number, seq: number): Link {
+    const key = memtable.keyText(row);
+    let slot = this.#slots.get(key);
+    let link: Link;
+    if (slot === undefined) {
+      slot = this.#slots.size;
+      assert(slot < this.#keysMax, "sqlite: the import buffer is full");
+      this.#storedIn.push(undefined);
+      link = this.#known === undefined ? noLink : this.#stored(this.#known, memtable.key(row), slot);
+      this.#slots.set(key, slot);
+      this.#keyBytes += key.length;
+    } else {
+      const at = slot * columns;
+      link = { prev: this.#numbers[at + seqAt]!, chain: this.#numbers[at + chainAt]! + 1 };
+    }
+    const at = slot * columns;
+    this.#numbers[at + mainAt] = memtable.main(row);
+    this.#numbers[at + createAt] = memtable.createRevision(row);
+    this.#numbers[at + versionAt] = memtable.version(row);
+    this.#numbers[at + subAt] = memtable.sub(row);
+    this.#numbers[at + seqAt] = seq;
+    this.#numbers[at + chainAt] = link.chain;
+    const lease = memtable.lease(row);
+    if (lease !== null) this.#leases.set(slot, lease);
+    else this.#leases.delete(slot);
+    if (isMilestone(link.chain)) this.#milestones.push({ key, seq });
+    return link;
+  }
+
+  /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
+  flush(pause: () => void): void {
+    this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
+    this.#write(pause, this.#known);
+  }
+
+  /** The final flush. It does not update the Bloom filter. */
+  end(pause: () => void): void {
+    this.#write(pause, undefined);
+  }
+
+  #write(pause: () => void, known: KeyFilter | undefined): void {
+    let left = keysPerPause;
+    for (const text of [...this.#slots.keys()].sort()) {
+      const key = Buffer.from(text, "latin1");
+      this.#writeMetadata(key, this.#slots.get(text)!);
+      known?.add(key);
+      if (--left > 0) continue;
+      pause();
+      left = keysPerPause;
+    }
+    this.#milestones.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.seq - b.seq));
+    for (const { key, seq } of this.#milestones) this.#insertMilestone.run(Buffer.from(key, "latin1"), seq);
+    this.#milestones = [];
+    this.#slots.clear();
+    this.#leases.clear();
+    this.#replaced.clear();
+    this.#storedIn = [];
+    this.#keyBytes = 0;
+  }
+
+  /** Looks up the link for a key that is not buffered. */
+  #stored(known: KeyFilter, key: Uint8Array, slot: number): Link {
+    const row = known.mayHave(key)
+      ? (this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key))
+      : undefined;
+    if (!row) return noLink;
+    this.#storedIn[slot] = tableOf(row.version);
+    if (row.lease !== null) this.#replaced.set(slot, row.lease);
+    return { prev: row.seq, chain: row.chain + 1 };
+  }
+
+  #writeMetadata(key: Uint8Array, slot: number): void {
+    const at = slot * columns;
+    const numbers = this.#numbers;
+    const lease = this.#leases.get(slot) ?? null;
+    const metadata = {
+      version: numbers[at + versionAt]!,
+      main: numbers[at + mainAt]!,
+      sub: numbers[at + subAt]!,
+      create_rev: numbers[at + createAt]!,
+      lease,
+      seq: numbers[at + seqAt]!,
+      chain: numbers[at + chainAt]!,
+    };
+    this.#keyTables.store(key, metadata, this.#storedIn[slot]);
+    const replaced = this.#replaced.get(slot);
+    if (replaced !== undefined && Number(this.#deleteLeased.run(replaced, key).changes) !== 1) {
+      throw new BackendCorruptError(
+        this.#file,
+        `key ${keyName(key)}`,
+        "the key has no row in the leased table",
+      );
+    }
+    if (lease !== null) this.#insertLeased.run(lease, key, leasedChecksum(lease, key));
+  }
+}

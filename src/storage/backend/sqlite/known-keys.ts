@@ -1,0 +1,135 @@
+/**
+ * A Bloom filter of the stored keys, which avoids lookups of new keys. A miss is the most expensive read,
+ * because both neighboring keys must be verified, and Kubernetes checks for existence before every create.
+ * These misses took a fifth of the server's time for such creates.
+ *
+ * The writer thread scans all keys once, in time slices, and adds the keys that it writes. Both threads share
+ * the memory. Deleted keys stay in the filter.
+ */
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { KeyFilter } from "./key-filter.ts";
+import type { CurRow, KeyTableName } from "./schema.ts";
+import { verifyCur } from "./verify-row.ts";
+
+/** Keys read between clock checks. */
+const batchKeys = 200;
+
+/** Fills the filter in the writer thread. */
+export class KeyCollector {
+  readonly #file: string;
+  readonly #next: Readonly<Record<KeyTableName, SqliteStatement<CurRow>>>;
+  #filter: KeyFilter | undefined;
+  /** The table being scanned, and the last key scanned in it. */
+  #table: KeyTableName = "cur";
+  #after: Uint8Array = new Uint8Array(0);
+
+  constructor(db: SqliteDatabase, file: string) {
+    this.#file = file;
+    const next = (table: KeyTableName) =>
+      db.prepare<CurRow>(`SELECT * FROM ${table} WHERE key > +? ORDER BY key LIMIT +?`);
+    this.#next = { cur: next("cur"), tombstone: next("tombstone") };
+  }
+
+  /** Starts a scan into an empty filter. */
+  begin(memory: SharedArrayBuffer): void {
+    this.#filter = new KeyFilter(memory);
+    this.#table = "cur";
+    this.#after = new Uint8Array(0);
+    // The scan uses `key > ?` and would miss the empty key.
+    this.#filter.add(this.#after);
+  }
+
+  /** Adds a key that is being inserted into either table, which the scan may have passed. */
+  add(key: Uint8Array): void {
+    this.#filter?.add(key);
+  }
+
+  /** Scans for about `budgetMs`. Returns the number of keys read and whether the scan is complete. */
+  slice(budgetMs: number): { readonly scanned: number; readonly done: boolean } {
+    const start = performance.now();
+    let scanned = 0;
+    while (performance.now() - start < budgetMs) {
+      const rows = this.#next[this.#table].all(this.#after, batchKeys);
+      for (const row of rows) {
+        verifyCur(row, row.key, this.#file, this.#table);
+        this.#filter?.add(row.key);
+      }
+      scanned += rows.length;
+      if (rows.length === batchKeys) this.#after = rows.at(-1)!.key;
+      else if (this.#table === "tombstone") return { scanned, done: true };
+      else [this.#table, this.#after] = ["tombstone", new Uint8Array(0)];
+    }
+    return { scanned, done: false };
+  }
+}
+
+/** Number of misses after which the filter is worth its memory. */
+const missesMin = 5_000;
+/** Minimum bytes per key in the database, used to estimate the key count from its size. */
+const keyBytesMin = 128;
+const bitsPerKey = 16;
+/**
+ * The smallest filter is sized for a million keys, because replacing it with a larger one takes minutes under
+ * heavy write load.
+ */
+const [filterBytesMin, filterBytesMax] = [1024 * 1024, 4 * 1024 * 1024];
+/** Above this many keys, the largest filter has a false positive rate of about 10%. */
+export const keysMax = (8 * filterBytesMax) / 5;
+
+/** Queries the filter in the main thread. */
+export class KnownKeys {
+  #isDiscarded = false;
+  readonly #missesMin: number;
+  #filter: KeyFilter | undefined;
+  #isBuilding = false;
+  #misses = 0;
+  #bytesInUse = 0;
+
+  constructor(misses = missesMin) {
+    this.#missesMin = misses;
+  }
+
+  /** Whether the key is definitely absent. */
+  isMissing(key: Uint8Array): boolean {
+    if (this.#isDiscarded) return false;
+    return this.#filter !== undefined && !this.#filter.mayHave(key);
+  }
+
+  recordMiss(): void {
+    this.#misses++;
+  }
+
+  /**
+   * Whether a filter should be built. An existing filter is rebuilt only if it has had many false positives
+   * and the database has doubled in size.
+   */
+  isDue(bytesInUse: number): boolean {
+    const isWorthIt = this.#misses >= this.#missesMin && bytesInUse >= 2 * this.#bytesInUse;
+    return isWorthIt && !this.#isBuilding;
+  }
+
+  /**
+   * Allocates a new filter and drops the old one, which the writer no longer updates. If the new filter is
+   * never completed (too many keys, or a read error), no further one is started.
+   */
+  begin(bytesInUse: number): SharedArrayBuffer {
+    this.#filter = undefined;
+    this.#isBuilding = true;
+    this.#bytesInUse = bytesInUse;
+    const bytes = ((2 * bytesInUse) / keyBytesMin) * (bitsPerKey / 8);
+    const power = 2 ** Math.ceil(Math.log2(Math.max(bytes, filterBytesMin)));
+    return new SharedArrayBuffer(Math.min(power, filterBytesMax));
+  }
+
+  /** Activates a filter that contains all keys. */
+  complete(memory: SharedArrayBuffer): void {
+    this.#filter = new KeyFilter(memory);
+    this.#isBuilding = false;
+    this.#misses = 0;
+  }
+
+  /** Stops using the filter for the life of this process. */
+  discard(): void {
+    this.#isDiscarded = true;
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Encodes a memtable as one buffer that the writer thread reads without copying.
+ *
+ * header   8 numbers (float64)
+ *   rows     48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
+ *            lease (low and high half), 4 bytes unused
+ *   changes  16 bytes each: bucket length, key length, value length, 1 to delete (uint32)
+ *   bytes    key and value of each row, then bucket, key and value of each change, without padding
+ *
+ * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
+ */
+import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import type { SealedMemtable } from "../backend.ts";
+import { blocksOf, largeValueBytesMin } from "./value-file.ts";
+
+const headerFloats = 8;
+const rowFloats = 6;
+const changeWords = 4;
+
+/** `allocate` returns a buffer of at least `bytes`. Both sizes are multiples of 8. */
+export function encodeMemtable(
+  memtable: SealedMemtable,
+  allocate: (bytes: number) => ArrayBufferLike = (bytes) => new ArrayBuffer(bytes),
+): ArrayBufferLike {
+  const { versions, meta } = memtable;
+  const rowsAt = headerFloats * 8;
+  const changesAt = rowsAt + versions.length * rowFloats * 8;
+  let size = changesAt + meta.length * changeWords * 4;
+  const bytesAt = size;
+  for (let i = 0; i < versions.length; i++) size += versions[i]!.key.length + versions[i]!.value.length;
+  for (const change of meta) size += change.bucket.length + change.key.length + (change.value?.length ?? 0);
+
+  const buffer = allocate(Math.ceil(size / 8) * 8);
+  const floats = new Float64Array(buffer);
+  const words = new Uint32Array(buffer);
+  const bytes = new Uint8Array(buffer);
+  floats[0] = versions.length;
+  floats[1] = meta.length;
+  floats[2] = memtable.appliedIndex;
+  floats[3] = memtable.appliedTerm;
+  floats[4] = memtable.revision;
+  floats[5] = memtable.compactRevision;
+  floats[6] = size;
+  floats[7] = memtable.isImport ? (memtable.importContinues ? 2 : 1) : 0;
+
+  let at = bytesAt;
+  for (let i = 0; i < versions.length; i++) {
+    const { key, value, modRevision, createRevision, version, sub, lease } = versions[i]!;
+    const float = headerFloats + i * rowFloats;
+    floats[float] = modRevision;
+    floats[float + 1] = createRevision;
+    floats[float + 2] = version;
+    const word = float * 2 + 6;
+    words[word] = sub;
+    words[word + 1] = key.length;
+    words[word + 2] = value.length;
+    if (lease === 0n) {
+      words[word + 3] = 0;
+      words[word + 4] = 0;
+    } else {
+      words[word + 3] = Number(BigInt.asUintN(32, lease));
+      words[word + 4] = Number(BigInt.asUintN(32, lease >> 32n));
+    }
+    at = writeString(bytes, at, key);
+    bytes.set(value, at);
+    at += value.length;
+  }
+  let word = changesAt / 4;
+  for (const { bucket, key, value } of meta) {
+    words[word] = bucket.length;
+    words[word + 1] = key.length;
+    words[word + 2] = value?.length ?? 0;
+    words[word + 3] = value === undefined ? 1 : 0;
+    word += changeWords;
+    at = writeString(bytes, writeString(bytes, at, bucket), key);
+    if (value) bytes.set(value, at);
+    at += value?.length ?? 0;
+  }
+  return buffer;
+}
+
+/** Writes a binary string (a key or an ASCII bucket name) and returns the offset after it. */
+function writeString(bytes: Uint8Array, at: number, text: string): number {
+  for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
+  return at + text.length;
+}
+
+/**
+ * Decodes the output of `encodeMemtable`. Rows are accessed by index, without allocating an object per row.
+ */
+export class MemtableReader {
+  readonly rowCount: number;
+  readonly changeCount: number;
+  readonly appliedIndex: RaftIndex;
+  readonly appliedTerm: Term;
+  readonly revision: Revision;
+  readonly compactRevision: Revision;
+  readonly isImport: boolean;
+  readonly importContinues: boolean;
+  /** Bytes in use. */
+  readonly size: number;
+  /** Total size of the values that belong in the value file. */
+  readonly largeValueBytes: number = 0;
+  readonly largeValueBlocks: number = 0;
+  readonly #floats: Float64Array;
+  readonly #words: Uint32Array;
+  readonly #bytes: Buffer;
+  /** The offset of each row's key. */
+  readonly #keyAt: Uint32Array;
+  #changesAt: number;
+
+  constructor(buffer: ArrayBufferLike) {
+    this.#floats = new Float64Array(buffer);
+    this.#words = new Uint32Array(buffer);
+    this.#bytes = Buffer.from(buffer);
+    this.rowCount = this.#floats[0]!;
+    this.changeCount = this.#floats[1]!;
+    this.appliedIndex = this.#floats[2]! as RaftIndex;
+    this.appliedTerm = this.#floats[3]! as Term;
+    this.revision = this.#floats[4]! as Revision;
+    this.compactRevision = this.#floats[5]! as Revision;
+    this.size = this.#floats[6]!;
+    this.isImport = this.#floats[7] !== 0;
+    this.importContinues = this.#floats[7] === 2;
+    this.#changesAt = (headerFloats + this.rowCount * rowFloats) * 8;
+    this.#keyAt = new Uint32Array(this.rowCount + 1);
+    let at = this.#changesAt + this.changeCount * changeWords * 4;
+    for (let i = 0; i < this.rowCount; i++) {
+      this.#keyAt[i] = at;
+      const valueBytes = this.#word(i, 2);
+      at += this.#word(i, 1) + valueBytes;
+      if (valueBytes < largeValueBytesMin) continue;
+      this.largeValueBytes += valueBytes;
+      this.largeValueBlocks += blocksOf(valueBytes);
+    }
+    this.#keyAt[this.rowCount] = at;
+  }
+
+  #word(row: number, which: number): number {
+    return this.#words[(headerFloats + row * rowFloats) * 2 + 6 + which]!;
+  }
+
+  main(row: number): number {
+    return this.#floats[headerFloats + row * rowFloats]!;
+  }
+
+  createRevision(row: number): number {
+    return this.#floats[headerFloats + row * rowFloats + 1]!;
+  }
+
+  version(row: number): number {
+    return this.#floats[headerFloats + row * rowFloats + 2]!;
+  }
+
+  sub(row: number): number {
+    return this.#word(row, 0);
+  }
+
+  /** The key as a binary string, for sorting and comparison. */
+  keyText(row: number): string {
+    const at = this.#keyAt[row]!;
+    return this.#bytes.toString("latin1", at, at + this.#word(row, 1));
+  }
+
+  /** Returns a view into the buffer, not a copy. */
+  key(row: number): Uint8Array {
+    const at = this.#keyAt[row]!;
+    return this.#bytes.subarray(at, at + this.#word(row, 1));
+  }
+
+  /** Returns a view into the buffer, not a copy. */
+  value(row: number): Uint8Array {
+    const at = this.#keyAt[row]! + this.#word(row, 1);
+    return this.#bytes.subarray(at, at + this.#word(row, 2));
+  }
+
+  /** The lease as stored in SQLite: eight bytes, big-endian, or null for none. */
+  lease(row: number): Uint8Array | null {
+    const low = this.#word(row, 3);
+    const high = this.#word(row, 4);
+    if (low === 0 && high === 0) return null;
+    const bytes = new Uint8Array(8);
+    for (let i = 0; i < 4; i++) {
+      bytes[i] = high >>> (24 - i * 8);
+      bytes[4 + i] = low >>> (24 - i * 8);
+    }
+    return bytes;
+  }
+
+  *changes(): Generator<{ bucket: string; key: Uint8Array; value: Uint8Array | undefined }, void, undefined> {
+    let at = this.#keyAt[this.rowCount]!;
+    for (let i = 0; i < this.changeCount; i++) {
+      const word = this.#changesAt / 4 + i * changeWords;
+      const keyAt = at + this.#words[word]!;
+      const valueAt = keyAt + this.#words[word + 1]!;
+      const end = valueAt + this.#words[word + 2]!;
+      yield {
+        bucket: this.#bytes.toString("latin1", at, keyAt),
+        key: this.#bytes.subarray(keyAt, valueAt),
+        value: this.#words[word + 3] === 1 ? undefined : this.#bytes.subarray(valueAt, end),
+      };
+      at = end;
+    }
+  }
+}

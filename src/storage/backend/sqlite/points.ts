@@ -1,0 +1,103 @@
+/** Single-key reads. */
+import { fromBinaryKey } from "../../../lib/binary-key.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { BinaryKey, KeyMetadata, Version } from "../backend.ts";
+import { BackendCorruptError } from "../errors.ts";
+import type { Horizon } from "./horizon.ts";
+import { metadataFrom, versionFrom } from "./key-metadata.ts";
+import { KeyTable } from "./key-tables.ts";
+import type { KnownKeys } from "./known-keys.ts";
+import type { PastReader } from "./past.ts";
+import { type CurRow, type LogRow, tableOf } from "./schema.ts";
+import type { ValueReader } from "./value-file.ts";
+import { keyName, outOfOrder, verifyLogRow } from "./verify-row.ts";
+
+/**
+ * Columns of the join of `cur` and `log`. Shared columns are taken from `cur` and verified against the
+ * checksum from `log`, which validates both rows and the link between them.
+ */
+export const joinedColumns = `c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
+  l.sub AS sub, l.create_rev AS create_rev, l.lease AS lease, l.prev AS prev, l.head_check AS head_check,
+  l.value_check AS value_check, l.value AS value`;
+export const joined = `SELECT ${joinedColumns} FROM cur c LEFT JOIN log l ON l.seq = c.seq`;
+
+/** Throws unless both rows exist and are intact. */
+export function verifyJoined(row: LogRow, file: string): void {
+  if (row.prev === null) {
+    const location = `row of cur, key ${keyName(row.key)}`;
+    throw new BackendCorruptError(
+      file,
+      location,
+      `the key's latest version is missing from the log table (row ${row.seq})`,
+    );
+  }
+  verifyLogRow(row, file);
+}
+
+export class PointReader {
+  readonly #file: string;
+  readonly #horizon: Horizon;
+  readonly #past: PastReader;
+  readonly #keys: KnownKeys;
+  readonly #values: ValueReader;
+  readonly #cur: KeyTable;
+  readonly #tombstone: KeyTable;
+  readonly #latest: SqliteStatement<LogRow>;
+
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    horizon: Horizon,
+    past: PastReader,
+    keys: KnownKeys,
+    values: ValueReader,
+  ) {
+    this.#values = values;
+    this.#file = file;
+    this.#horizon = horizon;
+    this.#past = past;
+    this.#keys = keys;
+    this.#cur = new KeyTable(db, file, "cur");
+    this.#tombstone = new KeyTable(db, file, "tombstone");
+    this.#latest = db.prepare(`${joined} WHERE c.key = +?`);
+  }
+
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
+    const bytes = fromBinaryKey(key);
+    if (this.#keys.isMissing(bytes)) return undefined;
+    const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
+    if (!row) return undefined;
+    if (row.seq >= this.#horizon.nextSeq) {
+      throw new BackendCorruptError(
+        this.#file,
+        `row of ${tableOf(row.version)}, key ${keyName(key)}`,
+        `the key's latest version is beyond the end of the log table (row ${row.seq})`,
+      );
+    }
+    return metadataFrom(row, key);
+  }
+
+  versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {
+    const bytes = fromBinaryKey(key);
+    const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
+    if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
+    if (this.#keys.isMissing(bytes)) return undefined;
+    const live = this.#latest.get(bytes);
+    if (live) verifyJoined(live, this.#file);
+    const latest = live ?? this.#tombstoneOf(bytes);
+    if (!latest) return undefined;
+    if (latest.main <= at) return versionFrom(latest, key, live ? this.#values.valueOf(live) : noBytes);
+    const row = this.#past.versionBefore(bytes, latest, at);
+    return row && versionFrom(row, key, this.#values.valueOf(row));
+  }
+
+  /** Returns the tombstone of a key that was not found in `cur`, or verifies that neither table has the key. */
+  #tombstoneOf(key: Uint8Array): CurRow | undefined {
+    const row = this.#tombstone.verifyAround(key);
+    if (row !== undefined) return row;
+    this.#keys.recordMiss();
+    if (this.#cur.verifyAround(key) !== undefined) throw outOfOrder(this.#file, "cur", key);
+    return undefined;
+  }
+}

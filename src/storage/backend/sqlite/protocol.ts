@@ -1,0 +1,63 @@
+/** Messages between the main thread and the writer thread. Replies arrive in request order. */
+import type { SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
+import type { BackendSizes, HistoryContent } from "../backend.ts";
+import type { CompactRequest } from "./compactor.ts";
+import type { Failure } from "./failures.ts";
+import type { PrefetchResult } from "./read-ahead.ts";
+import type { State } from "./state.ts";
+import type { WriterOptions } from "./writer.ts";
+
+/** Given to the worker as its workerData. */
+export interface WorkerStart {
+  readonly file: string;
+  readonly driver: SqliteDriverName | undefined;
+  readonly options: WriterOptions;
+  /** Whether to check the entire store first. */
+  readonly isSuspect?: boolean;
+}
+
+export type Request =
+  | { readonly kind: "write"; readonly buffer: ArrayBufferLike }
+  | ({ readonly kind: "compact" } & CompactRequest)
+  /** Passing `memory` starts a new scan. */
+  | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
+  /** Prefetches the rows of `log` after `seq`. */
+  | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
+  | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
+  | { readonly kind: "checkpoint" }
+  | { readonly kind: "sync" }
+  | { readonly kind: "close" };
+
+/** Writes the memtable in a shared buffer. `buffer` is sent only if it replaces the one in `slot`. */
+export interface SharedWrite {
+  readonly kind: "shared write";
+  readonly slot: number;
+  readonly buffer: SharedArrayBuffer | undefined;
+}
+
+/** The writer's status, sent with every successful reply. */
+export interface WriterStatus {
+  readonly state: State;
+  readonly durable: State;
+  readonly sizes: BackendSizes;
+}
+
+/** Sent between replies when a reader starts or stops blocking checkpoints. */
+export interface CheckpointNotice {
+  readonly isCheckpointBlocked: boolean;
+}
+
+export type Reply =
+  | {
+      readonly ok: true;
+      readonly status: WriterStatus;
+      readonly removed: number;
+      /** Number of keys scanned. */
+      readonly scanned: number;
+      /** The rows prefetched; undefined at the end of `log`. */
+      readonly prefetched?: PrefetchResult | undefined;
+      readonly done: boolean;
+      /** In the first reply: whether the entire store was checked and has no problem. */
+      readonly isIntact?: boolean;
+    }
+  | { readonly ok: false; readonly failure: Failure };

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Revision } from "../../../lib/ids.ts";
+import { Prng } from "../../../lib/prng.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { type LogPosition, LogPrefetcher, LogPrefetchReader } from "./read-ahead.ts";
+import { schema } from "./schema.ts";
+
+const at = (revision: number, sub = 0) => ({ revision: revision as Revision, sub });
+
+/** A position in a `log` that has one row per revision. */
+const rowAt = (seq: number): LogPosition => ({ seq, main: seq, sub: 0 });
+
+describe("history prefetch", () => {
+  for (const seed of [1, 2, 3]) {
+    it(`never lets the reader pass the prefetched rows (seed ${seed})`, async () => {
+      const random = new Prng(seed);
+      const batchRows = 512;
+      const rows = 200_000;
+      let read = 0;
+      let reads = 0;
+      const prefetcher = new LogPrefetcher(async (seq) => {
+        assert.equal(seq, read);
+        reads++;
+        await new Promise(setImmediate);
+        const batches = 1 + random.below(4);
+        read = seq + batches * batchRows;
+        if (read >= rows) return undefined;
+        return { last: rowAt(read), lastBatch: batches > 1 ? rowAt(read - batchRows) : undefined };
+      });
+      let waits = 0;
+      for (let position = 0; position < rows; position += 1 + random.below(batchRows)) {
+        const reading = prefetcher.before(at(position));
+        if (reading) waits++;
+        await reading;
+        assert.ok(
+          position + batchRows <= read,
+          `read from ${position}, but the log is prefetched only up to ${read}`,
+        );
+        // The reader is sometimes slower than the disk.
+        if (random.chance(0.7)) await new Promise(setImmediate);
+      }
+      assert.ok(waits < reads, `${waits} waits for ${reads} reads`);
+    });
+  }
+
+  it("does not wait at the end or after a read error", async () => {
+    for (const read of [() => Promise.resolve(undefined), () => Promise.reject(new Error("no disk"))]) {
+      const prefetcher = new LogPrefetcher(read);
+      await prefetcher.before(at(0));
+      assert.equal(prefetcher.before(at(0)), undefined);
+      assert.equal(prefetcher.before(at(100)), undefined);
+    }
+  });
+
+  it("covers all rows, regardless of their size", async () => {
+    const db = (await sqliteDriver()).open(":memory:", { readOnly: false });
+    for (const statement of schema) db.exec(statement);
+    const insert = db.prepare("INSERT INTO log VALUES (?, ?, ?, 1, 1, NULL, 0, 0, 0, 0, ?, ?)");
+    const positions = new Map<number, string>();
+    for (let n = 1; n <= 3000; n++) {
+      // Include gaps, as left by compaction, and several changes per revision.
+      const [seq, main, sub] = [n * 3, Math.floor(n / 4), n % 4];
+      insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
+      positions.set(seq, `${main}.${sub}`);
+    }
+    const reader = new LogPrefetchReader(db, "store.db");
+    for (const content of ["values", "sizes"] as const) {
+      let windows = 0;
+      let seq = 0;
+      for (let prefetched = reader.prefetch(seq, content); prefetched !== undefined; windows++) {
+        const { last, lastBatch } = prefetched;
+        assert.ok(last.seq > (lastBatch?.seq ?? seq));
+        for (const position of [last, lastBatch ?? last]) {
+          assert.equal(positions.get(position.seq), `${position.main}.${position.sub}`);
+        }
+        seq = last.seq;
+        prefetched = reader.prefetch(seq, content);
+      }
+      // 90 MB of values are read 8 MiB at a time.
+      if (content === "values") assert.ok(windows >= 8, `${windows} windows`);
+    }
+    db.close();
+  });
+});

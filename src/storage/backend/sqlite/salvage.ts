@@ -1,0 +1,347 @@
+/**
+ * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and `tombstone` confirm the
+ * latest version of each key, and name the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
+ */
+
+import { join } from "node:path";
+import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import { crc32 } from "../../../lib/runtime/crc32.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
+import { BackendCorruptError } from "../errors.ts";
+import { curRow, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
+import { confirmStoreRead } from "./confirm.ts";
+import { openReader, pragmaValue, verify } from "./connection.ts";
+import { toBackendError } from "./failures.ts";
+import { blocksBucket } from "./free-blocks.ts";
+import { versionFrom } from "./key-metadata.ts";
+import {
+  type CurRow,
+  fileName,
+  headTableNames,
+  type KeyTableName,
+  type LogRow,
+  type MetaRow,
+  tableOf,
+} from "./schema.ts";
+import { emptyState, readState, type State, toPosition } from "./state.ts";
+import { parseReference, ValueReader } from "./value-file.ts";
+import { isMetadataIntact, keyName } from "./verify-row.ts";
+
+const cacheBytes = 16 * 1024 * 1024;
+const memtableBytes = 4 * 1024 * 1024;
+const rowOverheadBytes = 100;
+/** Maximum number of keys listed for unidentified rows. */
+const keysListedMax = 100;
+
+export interface SalvageOptions {
+  /** The buckets to copy. */
+  readonly buckets: readonly string[];
+  /** The buckets that may lose rows. A corrupt row in any other bucket fails the salvage. */
+  readonly expendableBuckets: readonly string[];
+  /** Called if values are corrupt. Offers values that keys may have had; one that passes a row's checksum replaces the corrupt one. */
+  readonly findValues?: (offer: (key: Uint8Array, value: Uint8Array) => void) => Promise<void>;
+}
+
+export interface Salvaged {
+  /** Versions that were copied without a valid value, or that may not be their key's latest. The caller must remove them. */
+  readonly placeholders: readonly Version[];
+  /** Whether any version is missing from the copy or is a placeholder. */
+  readonly hasLostVersions: boolean;
+  /** Describes rows that were lost in both `log` and `cur`, so that their keys are unknown. */
+  readonly unidentified: readonly string[];
+  readonly incompleteBuckets: readonly string[];
+}
+
+export class Salvage {
+  readonly position: BackendPosition;
+  readonly #db: SqliteDatabase;
+  readonly #file: string;
+  readonly #state: State;
+  readonly #values: ValueReader;
+  /** Replacements for corrupt values, by seq. */
+  readonly #found = new Map<number, Uint8Array>();
+
+  private constructor(db: SqliteDatabase, file: string) {
+    verify(db, file);
+    // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
+    // the same rows.
+    pragmaValue(db, "cell_size_check = OFF");
+    this.#db = db;
+    this.#file = file;
+    this.#values = new ValueReader(file);
+    this.#state = readState(db, file);
+    this.position = toPosition(this.#state);
+  }
+
+  /**
+   * Opens the database read-only.
+   * @throws BackendCorruptError if its header, schema or position is unreadable.
+   */
+  static async open(dir: string): Promise<Salvage> {
+    const file = join(dir, fileName);
+    return confirmStoreRead(file, async () => {
+      let db: SqliteDatabase | undefined;
+      try {
+        db = openReader(await sqliteDriver(), file, cacheBytes);
+        return new Salvage(db, file);
+      } catch (error) {
+        db?.close();
+        throw toBackendError(error, file);
+      }
+    });
+  }
+
+  close(): void {
+    this.#values.close();
+    this.#db.close();
+  }
+
+  /**
+   * Copies the intact data into `target`. Holds every key in memory, but no values.
+   * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable.
+   */
+  async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
+    // Nothing counts as lost until two surveys agree.
+    const survey = async () => {
+      this.#db.exec("PRAGMA shrink_memory");
+      return { ...this.#readMeta(options), ...this.#survey() };
+    };
+    const found = await confirmStoreRead(this.#file, survey, (found) =>
+      [
+        found.meta.length,
+        found.rowCount,
+        found.valueCount,
+        found.unconfirmed.size,
+        found.isIndexIntact,
+      ].join(),
+    );
+    const { meta, incompleteBuckets, replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows } =
+      found;
+    if (found.corruptValues.size > 0)
+      await options.findValues?.((key, value) => {
+        for (const row of found.corruptValues.get(toBinaryKey(key)) ?? [])
+          if (isValueOf(row, value)) this.#found.set(row.seq, Uint8Array.from(value));
+      });
+    const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
+    const placeholders: Version[] = [];
+    const empty = toPosition(emptyState);
+    let versions: Version[] = [];
+    let sizeBytes = 0;
+    let [copied, values] = [0, 0];
+    for (const { row, value } of this.#merged(replacements)) {
+      const last = versions.at(-1);
+      if (last !== undefined && sizeBytes >= memtableBytes && last.modRevision < row.main) {
+        await target.write({ ...empty, meta: [], versions, revision: last.modRevision, isImport: true });
+        [versions, sizeBytes] = [[], 0];
+      }
+      const version = versionFrom(row, toBinaryKey(row.key), value ?? noBytes);
+      // If the key's row in `cur` is lost too, a lost row of `log` may have superseded this version.
+      const mayBeStale = unconfirmed.get(version.key) === row.seq && row.seq < lastUnexplained;
+      if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
+      versions.push(version);
+      copied++;
+      if (value !== undefined) values++;
+      sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
+    }
+    if (copied !== found.rowCount || values !== found.valueCount + this.#found.size)
+      throw new Error(`${this.#file} returned different rows when read again: check the disk and try again`);
+    await target.write({ ...this.position, versions, meta, isImport: true });
+    return {
+      placeholders: placeholders.map((version) => ({ ...version, value: noBytes })),
+      hasLostVersions: hasLostRows || placeholders.length > 0,
+      unidentified: isIndexIntact ? [] : this.#describe(unexplained),
+      incompleteBuckets,
+    };
+  }
+
+  /** Compares `log` with `cur`. */
+  #survey() {
+    /** The seq of the latest row of each key with intact metadata, until `cur` confirms it. */
+    const unconfirmed = new Map<BinaryKey, number>();
+    const lost = new Set<number>();
+    const superseded = new Set<number>();
+    const corruptValues = new Map<BinaryKey, LogRow[]>();
+    let [intactRows, intactValues] = [0, 0];
+    for (const row of this.#logRows((seq) => lost.add(seq))) {
+      const key = toBinaryKey(row.key);
+      unconfirmed.set(key, row.seq);
+      intactRows++;
+      if (this.#intactValue(row, row.head_check)) intactValues++;
+      else corruptValues.set(key, [...(corruptValues.get(key) ?? []), row]);
+      if (lost.has(row.prev)) superseded.add(row.prev);
+    }
+    const replacements: CurRow[] = [];
+    let isIndexIntact = true;
+    const onCorrupt = () => {
+      isIndexIntact = false;
+    };
+    for (const table of headTableNames) {
+      for (const row of this.#keyTableRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
+        const key = toBinaryKey(row.key);
+        const latest = unconfirmed.get(key) ?? 0;
+        if (row.seq > latest) replacements.push(row);
+        unconfirmed.delete(key);
+      }
+    }
+    for (const { seq } of replacements) lost.delete(seq);
+    return {
+      replacements: replacements.sort((a, b) => a.seq - b.seq),
+      rowCount: intactRows + replacements.length,
+      valueCount: intactValues + replacements.filter((row) => this.#recover(row).value).length,
+      corruptValues,
+      unconfirmed,
+      isIndexIntact: isIndexIntact && unconfirmed.size === 0,
+      unexplained: [...lost].filter((seq) => !superseded.has(seq)),
+      hasLostRows: lost.size > 0,
+    };
+  }
+
+  /** The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if it is lost. */
+  *#merged(replacements: readonly CurRow[]): Generator<{ row: CurRow; value: Uint8Array | undefined }> {
+    let next = 0;
+    for (const row of this.#logRows(() => {})) {
+      while (next < replacements.length && replacements[next]!.seq < row.seq) {
+        yield this.#recover(replacements[next++]!);
+      }
+      yield { row, value: this.#found.get(row.seq) ?? this.#intactValue(row, row.head_check) };
+    }
+    for (const row of replacements.slice(next)) yield this.#recover(row);
+  }
+
+  /**
+   * Recovers the value of a `log` row whose metadata is corrupt. The value is intact if its checksum is valid
+   * with the metadata from `cur`.
+   */
+  #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
+    const stored = this.#logRow(row.seq);
+    return { row, value: stored && this.#intactValue(stored, metadataChecksum(row, stored.prev, row.key)) };
+  }
+
+  #intactValue(row: LogRow, seed: number): Uint8Array | undefined {
+    if (valueChecksum(row.value, seed) !== row.value_check) return undefined;
+    return this.#attempt(() => this.#values.valueOf(row));
+  }
+
+  #logRow(seq: number): LogRow | undefined {
+    return (
+      this.#attempt(() => this.#db.prepare<LogRow>("SELECT * FROM log WHERE seq = +?").get(seq)) ?? undefined
+    );
+  }
+
+  /** The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may have had a row. */
+  *#logRows(onLost: (seq: number) => void): Generator<LogRow> {
+    const select = this.#db.prepare<LogRow>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
+    const { next_seq: end, compact_revision: compactRevision } = this.#state;
+    // Only compaction leaves gaps.
+    let mayHaveGaps = compactRevision > 0;
+    for (let seq = 1; seq < end; seq++) {
+      const row = this.#attempt(() => select.get(seq) ?? null);
+      if (row === null && mayHaveGaps) return;
+      if (row && row.seq >= seq && isMetadataIntact(row) && (mayHaveGaps || row.seq === seq)) {
+        mayHaveGaps &&= row.main <= compactRevision;
+        seq = row.seq;
+        yield row;
+      } else {
+        onLost(seq);
+      }
+    }
+  }
+
+  /** The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
+  *#keyTableRows(
+    table: KeyTableName,
+    knownKeys: readonly BinaryKey[],
+    onCorrupt: () => void,
+  ): Generator<CurRow> {
+    const select = this.#db.prepare<CurRow>(`SELECT * FROM ${table} WHERE key >= +? ORDER BY key LIMIT 1`);
+    let next = 0;
+    for (let from: BinaryKey | undefined = ""; from !== undefined; ) {
+      const bytes: Uint8Array = fromBinaryKey(from);
+      const row = this.#attempt(() => select.get(bytes) ?? null);
+      if (row === null) return;
+      const belongs = row && tableOf(row.version) === table;
+      if (
+        belongs &&
+        metadataChecksum(row, curRow, row.key) === row.head_check &&
+        toBinaryKey(row.key) >= from
+      ) {
+        yield row;
+        from = `${toBinaryKey(row.key)}\0`;
+        continue;
+      }
+      onCorrupt();
+      while (next < knownKeys.length && knownKeys[next]! <= from) next++;
+      from = knownKeys[next];
+    }
+  }
+
+  #readMeta({ buckets, expendableBuckets }: SalvageOptions) {
+    const incomplete = new Set<string>();
+    const lose = (bucket: string) => {
+      if (!expendableBuckets.includes(bucket)) {
+        throw new BackendCorruptError(
+          this.#file,
+          `bucket ${keyName(bucket)}`,
+          "a row that cannot be dropped is corrupt",
+        );
+      }
+      incomplete.add(bucket);
+    };
+    const meta: MetaChange[] = [];
+    const select = this.#db.prepare<MetaRow>("SELECT * FROM meta WHERE bucket = +?");
+    for (const bucket of buckets) {
+      const rows = this.#attempt(() => select.all(bucket));
+      if (rows === undefined) lose(bucket);
+      for (const { key, value, row_check } of rows ?? []) {
+        if (metaRowChecksum(bucket, key, value) === row_check)
+          meta.push({ bucket, key: toBinaryKey(key), value });
+        else lose(bucket);
+      }
+    }
+    // The queries above miss a row whose bucket name is corrupt.
+    const all = this.#attempt(() =>
+      this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").all(),
+    );
+    for (const { bucket, key, value, row_check } of all ?? []) {
+      // The copy builds its own free list.
+      if (bucket !== blocksBucket && metaRowChecksum(bucket, key, value) !== row_check) lose(bucket);
+    }
+    return { meta, incompleteBuckets: [...incomplete] };
+  }
+
+  /** One line per run of consecutive seqs, with the keys that can still be read there. Those keys may be corrupt themselves. */
+  #describe(seqs: readonly number[]): string[] {
+    const runs: number[][] = [];
+    for (const seq of seqs) {
+      if (runs.at(-1)?.at(-1) === seq - 1) runs.at(-1)!.push(seq);
+      else runs.push([seq]);
+    }
+    return runs.map((run) => {
+      const rows = run.slice(-keysListedMax).map((seq) => this.#logRow(seq));
+      const keys = rows.flatMap((row) => (row ? [keyName(row.key)] : []));
+      return `history rows ${run[0]} to ${run.at(-1)}${keys.length > 0 ? `, whose corrupt keys are ${keys.join(", ")}` : ""}`;
+    });
+  }
+
+  /** Undefined if `read` encounters a corrupt page. */
+  #attempt<T>(read: () => T): T | undefined {
+    try {
+      return read();
+    } catch (cause) {
+      const error = toBackendError(cause, this.#file);
+      if (error instanceof BackendCorruptError) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** Whether `value` passes the checksum in `row`, or in the intact reference that `row` holds. */
+function isValueOf(row: LogRow, value: Uint8Array): boolean {
+  if (typeof row.value !== "string" || valueChecksum(row.value, row.head_check) !== row.value_check)
+    return valueChecksum(value, row.head_check) === row.value_check;
+  const reference = parseReference(row.value);
+  return value.length === reference.valueBytes && crc32(value) === reference.crc32;
+}

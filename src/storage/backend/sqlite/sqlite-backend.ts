@@ -1,0 +1,488 @@
+/** The SQLite backend. Reads use a read-only connection on the main thread; writes run in a worker. */
+
+import { statSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { join } from "node:path";
+import { assert } from "../../../lib/assert.ts";
+import type { LeaseId, Revision } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
+import { nodeDisk } from "../../../lib/runtime/disk.ts";
+import { dropCachedPages } from "../../../lib/runtime/page-cache.ts";
+import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import type {
+  Backend,
+  BackendPosition,
+  BackendSizes,
+  BinaryKey,
+  CompactionPace,
+  CompactionProgress,
+  CorruptionJournal,
+  DigestedVersion,
+  HistoryContent,
+  HistoryPosition,
+  HistoryPrefetcher,
+  KeyMetadata,
+  KeySpan,
+  Retry,
+  ScanOptions,
+  ScanPart,
+  ScanPartOptions,
+  SealedMemtable,
+  Version,
+  VersionSize,
+} from "../backend.ts";
+import { storedAlarm } from "../backend.ts";
+import { BackendClosedError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
+import { filesOf } from "./confirm.ts";
+import { assertPageSize, openReader } from "./connection.ts";
+import { openCorruptionJournal } from "./corruption-journal.ts";
+import { CountReader } from "./count.ts";
+import { DeletedReader } from "./deleted.ts";
+import { isCorrupt, toBackendError } from "./failures.ts";
+import { Horizon } from "./horizon.ts";
+import { KnownKeys, keysMax } from "./known-keys.ts";
+import { ListReader } from "./lists.ts";
+import { PastReader } from "./past.ts";
+import { PointReader } from "./points.ts";
+import type { CheckpointNotice, Request } from "./protocol.ts";
+import { LogPrefetcher } from "./read-ahead.ts";
+import { ReadTransaction } from "./read-transaction.ts";
+import { ScanReader } from "./scan.ts";
+import { fileName } from "./schema.ts";
+import { toPosition } from "./state.ts";
+import { ReadEpoch, ValueReader } from "./value-file.ts";
+import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
+
+export interface SqliteBackendOptions {
+  /** The database directory, created if missing. The caller must hold an exclusive lock on it. */
+  readonly dir: string;
+  /** Default: the best driver for the runtime. */
+  readonly driver?: SqliteDriverName;
+  /** Page size in bytes, fixed when the file is created. Default 4096. */
+  readonly pageSize?: number;
+  /** Page cache of the reading connection. Default 16 MiB. */
+  readonly cacheBytes?: number;
+  /** Page cache of the writing connection. Default 4 MiB. */
+  readonly writerCacheBytes?: number;
+  /** WAL size that triggers a checkpoint. Default 32 MiB. */
+  readonly walBytesMax?: number;
+  /** Free space in one file is released before the other grows and both together exceed this size. Default: no limit. */
+  readonly quotaBytes?: number | undefined;
+  /** False disables fsync (`--unsafe-no-fsync`). Default true. */
+  readonly sync?: boolean;
+  /** Maximum file size. A write that exceeds it fails as if the disk were full. Default: no limit. */
+  readonly fileBytesMax?: number;
+  /**
+   * Bulk-load mode, without a journal, for a new store that is discarded unless the import completes. The
+   * first `sync` ends it; reads are not allowed before that.
+   */
+  readonly isBulkLoad?: boolean;
+  /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
+  readonly missesBeforeFilter?: number;
+  /** How long a checkpoint waits for readers. Default 10 s. */
+  readonly busyTimeoutMs?: number;
+  /** Receives the reports of blocked checkpoints. */
+  readonly logger?: Logger;
+}
+
+/** Maximum time for which one slice of background work delays queued writes. */
+const sliceMs = 10;
+
+/**
+ * Opens or creates the database in `options.dir` and starts the writer thread.
+ * @throws BackendCorruptError or BackendIoError if the database cannot be opened.
+ */
+export async function openSqliteBackend(options: SqliteBackendOptions): Promise<SqliteBackend> {
+  const pageSize = options.pageSize ?? 4096;
+  assertPageSize(pageSize);
+  await nodeDisk.makeDir(options.dir);
+  const file = join(options.dir, fileName);
+  const readEpoch = new SharedArrayBuffer(4);
+  const journal = await openCorruptionJournal(options.dir);
+  const isSuspect = storedAlarm(journal.records) !== undefined;
+  const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
+    if (!isCheckpointBlocked)
+      return options.logger?.info("SQLite checkpoint is no longer blocked", { path: file });
+    options.logger?.warn(
+      "SQLite checkpoint is blocked by a reader; the -wal file grows until the reader finishes",
+      {
+        path: file,
+        remedy: "stop the other process that has the database open, and use a snapshot for backups",
+      },
+    );
+  };
+  const client = await WorkerClient.start(
+    {
+      file,
+      isSuspect,
+      driver: options.driver,
+      options: {
+        pageSize,
+        cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
+        walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
+        quotaBytes: options.quotaBytes,
+        sync: options.sync ?? true,
+        pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
+        isBulkLoad: options.isBulkLoad ?? false,
+        busyTimeoutMs: options.busyTimeoutMs,
+        readEpoch,
+      },
+    },
+    onNotice,
+  );
+  try {
+    const driver = await sqliteDriver(options.driver);
+    const checked = { ...journal, isRefuted: isSuspect && client.wasIntact };
+    return await confirmRead(async () => {
+      let db: SqliteDatabase | undefined;
+      try {
+        db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
+        return new SqliteBackend(file, db, client, { ...options, readEpoch }, checked);
+      } catch (error) {
+        db?.close();
+        // The writer has just read the same pages.
+        throw Object.assign(toBackendError(error, file), { isUnconfirmed: isCorrupt(error) });
+      }
+    });
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+}
+
+export class SqliteBackend implements Backend {
+  readonly name = "sqlite";
+  readonly file: string;
+  readonly #db: SqliteDatabase;
+  readonly #client: WriterClient;
+  readonly #horizon: Horizon;
+  readonly #values: ValueReader;
+  readonly #points: PointReader;
+  readonly #keys: KnownKeys;
+  readonly #scans: ScanReader;
+  readonly #counts: CountReader;
+  readonly #lists: ListReader;
+  readonly #deleted: DeletedReader;
+  readonly #transaction: ReadTransaction;
+  readonly corruptionJournal: CorruptionJournal | undefined;
+  #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
+  #lastCorruption: [BackendCorruptError, Retry] | undefined;
+  /** Opened by `dropCaches`. It stays open, because closing it would release SQLite's locks. */
+  #handle: FileHandle | undefined;
+  #dropping: Promise<void> | undefined;
+  #position: BackendPosition;
+  #durable: BackendPosition;
+  /**
+   * True during a bulk load, when reads are not allowed: without a journal, the reader and the writer would
+   * block each other.
+   */
+  #isBulkLoad: boolean;
+  #closed = false;
+  /** Serializes compactions and the scan for the Bloom filter. */
+  #background: Promise<unknown> = Promise.resolve();
+  /** Serializes defragmentations. They can take minutes, so compactions do not wait for them. */
+  #defragmentation: Promise<void> = Promise.resolve();
+
+  constructor(
+    file: string,
+    db: SqliteDatabase,
+    client: WriterClient,
+    options: Partial<SqliteBackendOptions> & { readonly readEpoch?: SharedArrayBuffer } = {},
+    journal?: CorruptionJournal,
+  ) {
+    this.#isBulkLoad = options.isBulkLoad ?? false;
+    this.corruptionJournal = journal;
+    this.#keys = new KnownKeys(options.missesBeforeFilter);
+    const { state, durable } = client.status;
+    this.file = file;
+    this.#db = db;
+    this.#client = client;
+    this.#horizon = new Horizon(state);
+    this.#values = new ValueReader(file);
+    const past = new PastReader(db, file, this.#horizon);
+    this.#points = new PointReader(db, file, this.#horizon, past, this.#keys, this.#values);
+    this.#transaction = new ReadTransaction(db, file, this.#horizon, new ReadEpoch(options.readEpoch));
+    this.#deleted = new DeletedReader(db, file, this.#transaction, past, state.revision);
+    this.#scans = new ScanReader(db, file, past, this.#deleted, this.#values);
+    this.#counts = new CountReader(db, file, this.#transaction, past, this.#deleted);
+    this.#lists = new ListReader(db, file, this.#horizon, past, this.#values);
+    this.#position = toPosition(state);
+    this.#durable = toPosition(durable);
+  }
+
+  get position(): BackendPosition {
+    return this.#position;
+  }
+
+  get durable(): BackendPosition {
+    return this.#durable;
+  }
+
+  onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
+    this.#onCorruption = listener;
+    if (this.#lastCorruption !== undefined) listener(...this.#lastCorruption);
+  }
+
+  dropCaches(): Promise<void> {
+    const drop = async () => {
+      if (this.#closed) return;
+      this.#handle ??= await open(this.file, "r");
+      await dropCachedPages(this.#handle);
+      for (const path of filesOf(this.file).slice(1)) await nodeDisk.dropCache?.(path);
+      if (!this.#closed) this.#dropPageCache();
+    };
+    this.#dropping ??= drop()
+      .catch(() => {})
+      .finally(() => {
+        this.#dropping = undefined;
+      });
+    return this.#dropping;
+  }
+
+  #dropPageCache(): void {
+    this.#transaction.end();
+    this.#db.exec("PRAGMA shrink_memory");
+  }
+
+  versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined {
+    return this.#read(() => this.#points.versionAt(key, atRevision, link));
+  }
+
+  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
+    return this.#read(() => this.#points.latestMetadata(key));
+  }
+
+  scan(span: KeySpan, options: ScanOptions): Version[] {
+    return this.#read(() => this.#scans.scan(span, options));
+  }
+
+  scanPart(span: KeySpan, options: ScanPartOptions): ScanPart {
+    return this.#read(() => this.#scans.scanPart(span, options));
+  }
+
+  count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined } {
+    return this.#read(() => this.#counts.count(span, atRevision, limit));
+  }
+
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
+    try {
+      return this.#read(() => this.#lists.history(after, limit, bytes));
+    } catch (error) {
+      // Nothing is skipped for an error that may be transient.
+      if (!isLenient || !(error instanceof BackendCorruptError) || error.isUnconfirmed) throw error;
+      return this.#read(() => this.#lists.history(after, limit, bytes, true));
+    }
+  }
+
+  historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
+    return this.#read(() => this.#lists.historyDigests(after, limit, bytes));
+  }
+
+  historySizes(after: HistoryPosition, limit: number): VersionSize[] {
+    return this.#read(() => this.#lists.historySizes(after, limit));
+  }
+
+  prefetchHistory(content: HistoryContent): HistoryPrefetcher {
+    return new LogPrefetcher(async (seq) => {
+      return (await this.#request({ kind: "prefetch", seq, content })).prefetched;
+    });
+  }
+
+  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
+    return this.#read(() => this.#lists.keysOfLease(lease, after, limit));
+  }
+
+  meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[] {
+    return this.#read(() => this.#lists.meta(bucket, after, limit));
+  }
+
+  async write(memtable: SealedMemtable): Promise<void> {
+    if (this.#closed) throw new BackendClosedError();
+    this.#horizon.submitted(memtable);
+    this.#deleted.record(memtable);
+    this.#transaction.end();
+    await this.#client.write(memtable);
+    this.#transaction.end();
+    // The memtable is written, so the caller must not see a failed read and repeat it.
+    if (!this.#closed && !this.#isBulkLoad) unlessCorrupt(() => this.#assertReadable());
+    this.#catchUp();
+    const { inUseBytes } = this.sizes();
+    // Imported keys are not in `cur` until the import completes.
+    if (!memtable.importContinues && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
+  }
+
+  #collectKeys(bytesInUse: number): void {
+    const memory = this.#keys.begin(bytesInUse);
+    this.#maintain(async () => {
+      let keys = 0;
+      while (!this.#closed && keys <= keysMax) {
+        const slice = { kind: "keys", memory: keys === 0 ? memory : undefined, budgetMs: sliceMs } as const;
+        const { scanned, done } = await this.#request(slice);
+        keys += scanned;
+        if (done) return this.#keys.complete(memory);
+      }
+    }).catch(() => {
+      // Corruption has been reported, and reads work without the filter.
+    });
+  }
+
+  /**
+   * The overlay drops a memtable once it is written. If the read connection still saw the old snapshot, as
+   * it does while a statement is open, reads would silently be stale.
+   */
+  #assertReadable(): void {
+    const { state } = this.#client.status;
+    const { revision, applied_index } = this.#read(() => this.#transaction.state);
+    const isVisible = revision >= state.revision && applied_index >= state.applied_index;
+    assert(
+      isVisible,
+      `${this.file}: revision ${state.revision} was written, but the read connection sees revision ${revision}`,
+    );
+  }
+
+  async sync(): Promise<void> {
+    if (this.#closed) throw new BackendClosedError();
+    await this.#request({ kind: "sync" });
+    this.#isBulkLoad = false;
+    this.#catchUp();
+  }
+
+  compact(
+    revision: Revision,
+    signal?: { readonly aborted: boolean },
+    pace?: CompactionPace,
+  ): Promise<CompactionProgress> {
+    const batchRows = pace?.batchRows ?? Number.MAX_SAFE_INTEGER;
+    return this.#inBackground(async () => {
+      let removed = 0;
+      let remaining = batchRows;
+      while (!this.#closed && !signal?.aborted) {
+        const request = { kind: "compact", revision, budgetMs: sliceMs, rowsMax: remaining } as const;
+        const slice = await this.#request(request);
+        this.#catchUp();
+        removed += slice.removed;
+        if (slice.done) break;
+        remaining -= slice.removed;
+        if (remaining > 0) continue;
+        await pace?.pause();
+        remaining = batchRows;
+      }
+      return { removed };
+    });
+  }
+
+  defragment(erases = false): Promise<void> {
+    const attempt = async () => {
+      do {
+        if (this.#closed) throw new BackendClosedError();
+      } while (!(await this.#request({ kind: "defragment", budgetMs: sliceMs, erases })).done);
+      this.#catchUp();
+    };
+    // A single bad read is not reported.
+    const work = () =>
+      attempt().catch((error: unknown) => (isCorrupt(error) ? attempt() : Promise.reject(error)));
+    const run = () => {
+      this.#defragmentation = this.#defragmentation.then(work, work);
+      return this.#defragmentation;
+    };
+    return run().catch((error: unknown) => Promise.reject(this.#report(error, run)));
+  }
+
+  sizes(): BackendSizes {
+    return this.#client.status.sizes;
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#values.close();
+    this.#transaction.end();
+    await this.#background.catch(() => undefined);
+    await this.#dropping;
+    await this.#closeConnections().finally(() => this.#handle?.close());
+  }
+
+  async #closeConnections(): Promise<void> {
+    await this.#request({ kind: "checkpoint" }).catch(() => undefined);
+    if ((statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
+      this.#db.close();
+      await this.#client.close();
+      return;
+    }
+    // The disk has no space for a checkpoint, but the last connection to close would attempt one and fill the
+    // disk. Close the read-only connection last, because it cannot checkpoint.
+    await this.#client.close().finally(() => this.#db.close());
+  }
+
+  /** Sends a request to the writer, which must not wait for the read transaction if it runs in this thread. */
+  #request(request: Request): Promise<SuccessReply> {
+    this.#transaction.end();
+    return this.#client.request(request);
+  }
+
+  /** Repeats a read that encounters corruption once, in case a single read of the disk was bad. */
+  #read<T>(read: () => T): T {
+    try {
+      return this.#readOnce(read);
+    } catch (error) {
+      if (!(error instanceof BackendCorruptError)) throw error;
+    }
+    try {
+      return this.#readOnce(read);
+    } catch (error) {
+      throw this.#report(error, async () => {
+        try {
+          this.#readOnce(read);
+        } catch (again) {
+          // Another error proves nothing: a compaction may have removed what the read refers to.
+          if ((again as BackendCorruptError).location === (error as BackendCorruptError).location)
+            throw again;
+        }
+      });
+    }
+  }
+
+  #readOnce<T>(read: () => T): T {
+    if (this.#closed) throw new BackendClosedError();
+    try {
+      this.#transaction.begin();
+      return read();
+    } catch (cause) {
+      this.#dropPageCache();
+      throw toBackendError(cause, this.file);
+    }
+  }
+
+  #report(error: unknown, retry: Retry): unknown {
+    if (!(error instanceof BackendCorruptError)) return error;
+    error.isUnconfirmed = error.mayBeIoError;
+    this.#lastCorruption = [error, retry];
+    // Stop using the Bloom filter. It would let lookups bypass corrupt rows that the same lookups encounter
+    // after a restart.
+    this.#keys.discard();
+    this.#onCorruption?.(error, retry);
+    return error;
+  }
+
+  /** Runs background work that can be repeated at any time. */
+  #maintain(work: () => Promise<void>): Promise<void> {
+    const run = () => this.#inBackground(work);
+    return run().catch((error: unknown) => Promise.reject(this.#report(error, run)));
+  }
+
+  #inBackground<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#closed) return Promise.reject(new BackendClosedError());
+    const result = this.#background.then(work, work);
+    this.#background = result;
+    return result;
+  }
+
+  #catchUp(): void {
+    const { state, durable } = this.#client.status;
+    this.#horizon.written(state);
+    this.#position = toPosition(state);
+    this.#durable = toPosition(durable);
+  }
+}

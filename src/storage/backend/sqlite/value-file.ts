@@ -1,0 +1,148 @@
+/**
+ * The format of `store.values`, which holds large values outside SQLite's pages, and reads from it. See "Large
+ * values" in ../DESIGN.md.
+ *
+ * The file is an array of blocks without headers. A row of `log` whose value is stored there has a reference in
+ * its `value` column: a TEXT of decimal numbers, "length crc32 crc32c start end start end ...". Each pair is an
+ * extent. `value_check` covers the reference, and the reference's CRC-32 covers the value.
+ */
+import { closeSync, openSync, readSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { crc32 } from "../../../lib/runtime/crc32.ts";
+import type { ValueDigest } from "../backend.ts";
+import { BackendCorruptError, BackendIoError } from "../errors.ts";
+import type { LogRow } from "./schema.ts";
+
+export const blockBytes = 512;
+/** Smaller values stay in their row. SQLite fits at most one value of this size into a page. */
+export const largeValueBytesMin = 2048;
+
+/** SQL for a row's reference, or NULL if its value is in the row. It does not load such a value. */
+export const referenceSql = "iif(typeof(value) = 'text', value, NULL)";
+/** SQL for the length of a row's value. The cast yields the first number of a reference. */
+export const valueBytesSql = "iif(typeof(value) = 'text', CAST(value AS INTEGER), length(value))";
+
+/** The blocks [start, end). */
+export interface Extent {
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface ValueReference extends ValueDigest {
+  readonly crc32: number;
+  readonly extents: readonly Extent[];
+}
+
+/** Returns the path of the value file that belongs to the database `file`. */
+export const valueFileOf = (file: string): string => join(dirname(file), "store.values");
+
+export const blocksOf = (bytes: number): number => Math.ceil(bytes / blockBytes);
+
+export function formatReference({ valueBytes, crc32, crc32c, extents }: ValueReference): string {
+  let text = `${valueBytes} ${crc32} ${crc32c}`;
+  for (const { start, end } of extents) text += ` ${start} ${end}`;
+  return text;
+}
+
+/** Parses a reference that has passed its checksum. */
+export function parseReference(text: string): ValueReference {
+  const numbers = text.split(" ");
+  const extents: Extent[] = [];
+  for (let i = 3; i < numbers.length; i += 2) {
+    extents.push({ start: Number(numbers[i]), end: Number(numbers[i + 1]) });
+  }
+  return { valueBytes: Number(numbers[0]), crc32: Number(numbers[1]), crc32c: Number(numbers[2]), extents };
+}
+
+/** Converts a `node:fs` error. */
+export function toValueFileError(error: unknown, path: string): Error {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code === "ENOENT") return new BackendCorruptError(path, "offset 0", "the file is missing", error);
+  const isFull = code === "ENOSPC" || code === "EDQUOT";
+  return new BackendIoError(path, isFull ? "no space left on the disk" : message, isFull, error);
+}
+
+export class ValueReader {
+  readonly #path: string;
+  /** Opened on the first read, because the file is created with the first large value. */
+  #descriptor: number | undefined;
+
+  /** `file` is the path of the database. */
+  constructor(file: string) {
+    this.#path = valueFileOf(file);
+  }
+
+  /**
+   * Returns the value of a row that has passed its checksums.
+   * @throws BackendCorruptError if the value file does not return that value; BackendIoError if it cannot be opened.
+   */
+  valueOf({ seq, value }: Pick<LogRow, "seq" | "value">): Uint8Array {
+    if (typeof value !== "string") return value;
+    const reference = parseReference(value);
+    const bytes = new Uint8Array(reference.valueBytes);
+    if (this.read(reference.extents, bytes) && crc32(bytes) === reference.crc32) return bytes;
+    throw new BackendCorruptError(this.#path, `row ${seq} of log`, "a value fails its checksum");
+  }
+
+  /** Reads `extents` until they end or `into` is full, without verification. Returns false at the end of the file. */
+  read(extents: readonly Extent[], into: Uint8Array): boolean {
+    try {
+      this.#descriptor ??= openSync(this.#path, "r");
+      let at = 0;
+      for (const { start, end } of extents) {
+        const shift = start * blockBytes - at;
+        for (const to = Math.min(into.length, at + (end - start) * blockBytes); at < to; ) {
+          const count = readSync(this.#descriptor, into, at, to - at, at + shift);
+          if (count === 0) return false;
+          at += count;
+        }
+      }
+      return true;
+    } catch (error) {
+      // As in the database, a block that stays unreadable is corrupt.
+      if ((error as NodeJS.ErrnoException).code === "EIO")
+        throw new BackendCorruptError(
+          this.#path,
+          `block ${extents[0]?.start}`,
+          "a value is unreadable",
+          error,
+        );
+      throw toValueFileError(error, this.#path);
+    }
+  }
+
+  close(): void {
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+    this.#descriptor = undefined;
+  }
+}
+
+/**
+ * Lets the writer thread wait for the read that the main thread is running. That read may hold references from
+ * before the last transaction, so the blocks that the transaction freed must not be overwritten yet.
+ */
+export class ReadEpoch {
+  /** Odd during a read. */
+  readonly #epoch: Int32Array;
+  #depth = 0;
+
+  /** Both threads pass the same four bytes. */
+  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(4)) {
+    this.#epoch = new Int32Array(memory);
+  }
+
+  enter(): void {
+    if (this.#depth++ === 0) Atomics.add(this.#epoch, 0, 1);
+  }
+
+  leave(): void {
+    if (--this.#depth === 0) Atomics.add(this.#epoch, 0, 1);
+  }
+
+  /** Blocks until the read in progress, if any, has completed. It polls, so that reads need not notify it. */
+  waitForRead(): void {
+    const epoch = Atomics.load(this.#epoch, 0);
+    if ((epoch & 1) === 0) return;
+    while (Atomics.wait(this.#epoch, 0, epoch, 0.2) === "timed-out");
+  }
+}

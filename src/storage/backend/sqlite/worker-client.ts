@@ -1,0 +1,140 @@
+/**
+ * The main thread's client for the writer thread. Replies arrive in request order. Memtables are passed
+ * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so passing
+ * one back and forth caused a garbage collection for almost every memtable.
+ */
+import { type LeanWorker, startLeanWorker } from "../../../lib/runtime/start-worker.ts";
+import type { SealedMemtable } from "../backend.ts";
+import { BackendClosedError } from "../errors.ts";
+import { fromFailure } from "./failures.ts";
+import { encodeMemtable } from "./memtable-buffer.ts";
+import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
+
+const workerPath = "storage/backend/sqlite/worker.ts";
+/** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */
+const sharedBytesMin = 64 * 1024;
+const sharedBytesMax = 16 * 1024 * 1024;
+
+/** A memtable buffer that both threads keep. It is busy from encoding until the reply. */
+interface Slot {
+  buffer?: SharedArrayBuffer;
+  isBusy: boolean;
+}
+
+export type SuccessReply = Extract<Reply, { ok: true }>;
+
+/** The writer as seen by the backend, independent of the thread it runs on. */
+export interface WriterClient {
+  /** The status from the last reply. */
+  readonly status: WriterStatus;
+  write(memtable: SealedMemtable): Promise<SuccessReply>;
+  request(request: Request): Promise<SuccessReply>;
+  close(): Promise<void>;
+}
+
+interface Waiter {
+  resolve(reply: SuccessReply): void;
+  reject(error: Error): void;
+}
+
+export class WorkerClient implements WriterClient {
+  readonly #worker: LeanWorker;
+  readonly #waiters: Waiter[] = [];
+  /** One can be filled while the other is being written. */
+  readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
+  /** The status from the last reply. */
+  status: WriterStatus;
+  /** Whether the entire store was checked when it was opened, and had no problem. */
+  readonly wasIntact: boolean;
+  #exitError: Error | undefined;
+
+  private constructor(worker: LeanWorker, { status, isIntact = false }: SuccessReply) {
+    this.wasIntact = isIntact;
+    this.#worker = worker;
+    this.status = status;
+  }
+
+  /** Starts the worker and waits until it has opened the database. */
+  static async start(
+    start: WorkerStart,
+    onNotice?: (notice: CheckpointNotice) => void,
+  ): Promise<WorkerClient> {
+    const worker = startLeanWorker(workerPath);
+    worker.postMessage(start);
+    const { promise, resolve, reject } = Promise.withResolvers<Reply>();
+    const onExit = (code: number) =>
+      reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));
+    worker.once("message", resolve);
+    worker.once("error", reject);
+    worker.once("exit", onExit);
+    const first = await promise;
+    worker.off("error", reject);
+    worker.off("exit", onExit);
+    if (!first.ok) {
+      await worker.terminate();
+      throw fromFailure(first.failure);
+    }
+    const client = new WorkerClient(worker, first);
+    worker.on("message", (message: Reply | CheckpointNotice) =>
+      "ok" in message ? client.#onReply(message) : onNotice?.(message),
+    );
+    worker.on("error", (error: Error) => client.#end(error));
+    worker.on("exit", () => client.#end(new BackendClosedError()));
+    return client;
+  }
+
+  async write(memtable: SealedMemtable): Promise<SuccessReply> {
+    const slot = this.#slots.find(({ isBusy }) => !isBusy);
+    const known = slot?.buffer;
+    const buffer = encodeMemtable(memtable, (bytes) => {
+      if (slot === undefined || bytes > sharedBytesMax) return new ArrayBuffer(bytes);
+      if (known !== undefined && known.byteLength >= bytes) return known;
+      return new SharedArrayBuffer(2 ** Math.ceil(Math.log2(Math.max(bytes, sharedBytesMin))));
+    });
+    if (slot === undefined || buffer instanceof ArrayBuffer)
+      return await this.#post({ kind: "write", buffer }, [buffer as ArrayBuffer]);
+    slot.buffer = buffer;
+    slot.isBusy = true;
+    try {
+      const replacement = buffer === known ? undefined : buffer;
+      return await this.#post({ kind: "shared write", slot: this.#slots.indexOf(slot), buffer: replacement });
+    } finally {
+      slot.isBusy = false;
+    }
+  }
+
+  request(request: Request): Promise<SuccessReply> {
+    return this.#post(request);
+  }
+
+  #post(message: Request | SharedWrite, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {
+    if (this.#exitError) return Promise.reject(this.#exitError);
+    const { promise, resolve, reject } = Promise.withResolvers<SuccessReply>();
+    this.#waiters.push({ resolve, reject });
+    this.#worker.postMessage(message, transfer);
+    return promise;
+  }
+
+  async close(): Promise<void> {
+    try {
+      await this.request({ kind: "close" });
+    } finally {
+      await this.#worker.terminate();
+    }
+  }
+
+  #onReply(reply: Reply): void {
+    const waiter = this.#waiters.shift()!;
+    if (!reply.ok) {
+      waiter.reject(fromFailure(reply.failure));
+      return;
+    }
+    this.status = reply.status;
+    waiter.resolve(reply);
+  }
+
+  #end(error: Error): void {
+    this.#exitError ??= error;
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#exitError);
+  }
+}

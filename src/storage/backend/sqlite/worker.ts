@@ -1,0 +1,116 @@
+/** Entry point of the writer thread. */
+import { collectNow } from "../../../lib/runtime/release-memory.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
+import { verifyBeforeOpen } from "./check.ts";
+import { confirmStoreRead, recoverWal } from "./confirm.ts";
+import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
+import { handleRequest, statusOf } from "./handle-request.ts";
+import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
+import { SqliteWriter } from "./writer.ts";
+
+/**
+ * Idle time before SQLite's WAL is checkpointed and caches are released. Long enough that a write every few
+ * seconds does not cause an fsync each time.
+ */
+const idleAfterMs = 10_000;
+
+/** Bytes written since the last garbage collection. */
+let uncollectedBytes = 0;
+/** Bytes written between fsyncs of the WAL. */
+const syncBytes = 1024 * 1024;
+let unsyncedBytes = 0;
+
+/** The first message. */
+let start: WorkerStart;
+
+/** Requests received before the database was open. */
+const pending: Request[] = [];
+/** The memtable buffers that are shared with the main thread, by slot. */
+const sharedBuffers: SharedArrayBuffer[] = [];
+let writer: SqliteWriter | undefined;
+/** As last sent to the main thread. */
+let isCheckpointBlocked = false;
+let idleTimer: ReturnType<typeof setTimeout> | undefined;
+
+const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply | CheckpointNotice>((message) => {
+  if (!("kind" in message)) return void open(message);
+  if (message.kind !== "shared write") return handle(message);
+  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
+  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
+});
+
+async function open(message: WorkerStart): Promise<void> {
+  start = message;
+  let isIntact: boolean;
+  try {
+    const driver = await sqliteDriver(start.driver);
+    isIntact = await verifyBeforeOpen(start);
+    writer = await confirmStoreRead(start.file, async () => {
+      const recovered = await recoverWal(driver, start.file);
+      try {
+        return new SqliteWriter(driver, start.file, start.options);
+      } finally {
+        recovered?.close();
+      }
+    });
+  } catch (error) {
+    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
+    return;
+  }
+  send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
+  for (const request of pending.splice(0)) handle(request);
+}
+
+function handle(request: Request): void {
+  if (!writer) {
+    pending.push(request);
+    return;
+  }
+  clearTimeout(idleTimer);
+  const bytesBefore = writer.bytesWritten;
+  try {
+    send(handleRequest(writer, request));
+  } catch (error) {
+    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
+  }
+  // The main thread terminates the worker after this reply.
+  if (request.kind === "close") return;
+  // Maintenance runs after the reply, so that it does not delay the caller.
+  runMaintenance(() => writer?.needsCheckpoint && writer.checkpoint());
+  const writtenBytes = writer.bytesWritten - bytesBefore;
+  syncAfter(writtenBytes);
+  collectAfter(writtenBytes);
+  idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
+}
+
+/** Syncs in small increments, because one large fsync would delay the fsyncs of the Raft WAL. */
+function syncAfter(writtenBytes: number): void {
+  unsyncedBytes += writtenBytes;
+  if (unsyncedBytes < syncBytes) return;
+  unsyncedBytes = 0;
+  runMaintenance(() => writer?.syncSome());
+}
+
+/**
+ * Collects the garbage left by written rows. Pauses are harmless in this thread, but its memory counts toward
+ * the process. The interval follows the size of the page cache, which is derived from the memory limit.
+ */
+function collectAfter(writtenBytes: number): void {
+  uncollectedBytes += writtenBytes;
+  if (uncollectedBytes < 2 * start.options.cacheBytes) return;
+  uncollectedBytes = 0;
+  collectNow();
+}
+
+/** Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed read is left to recur. */
+function runMaintenance(action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    if (!isCorrupt(error)) writer?.fail(error);
+  }
+  if (writer === undefined || writer.isCheckpointBlocked === isCheckpointBlocked) return;
+  isCheckpointBlocked = writer.isCheckpointBlocked;
+  send({ isCheckpointBlocked });
+}

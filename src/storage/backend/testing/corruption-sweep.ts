@@ -1,0 +1,182 @@
+/**
+ * Corrupts a closed store one byte at a time. `checkOnce` must report corruption in any used byte, and reads
+ * must either be correct or fail.
+ */
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Revision } from "../../../lib/ids.ts";
+import { Prng } from "../../../lib/prng.ts";
+import type { SealedMemtable } from "../backend.ts";
+import { BackendCorruptError, BackendIoError } from "../errors.ts";
+import { checkOnce } from "../sqlite/check.ts";
+import { fileName } from "../sqlite/schema.ts";
+import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
+import { valueFileOf } from "../sqlite/value-file.ts";
+import { compareCounts, compareWith, type Expected, expectedOf } from "./compare.ts";
+import { type Change, HistoryBuilder } from "./history-builder.ts";
+import { openLocally } from "./local-client.ts";
+import { NaiveModel } from "./naive-model.ts";
+import { ByteUse, emptyTypes, usedBytes } from "./used-bytes.ts";
+
+/** Small pages, so that even a small file has interior and overflow pages. */
+const pageSize = 1024;
+
+export interface SweptStore {
+  readonly bytes: Buffer;
+  /** The value file, which is not corrupted. */
+  readonly values: Buffer;
+  /** A `ByteUse` for each byte. */
+  readonly used: Uint8Array;
+  readonly expected: Expected;
+}
+
+/** Builds and closes a compacted, defragmented store with every kind of row. */
+export async function storeToSweep(dir: string, seed: number): Promise<SweptStore> {
+  const random = new Prng(seed);
+  const builder = new HistoryBuilder();
+  const model = new NaiveModel();
+  const store = await openLocally(dir, { pageSize });
+  const write = async (memtable: SealedMemtable) => {
+    model.write(memtable);
+    await store.write(memtable);
+  };
+  for (let i = 0; i < 120; i++) builder.put(`/events/${String(i).padStart(4, "0")}`, `event ${i}`);
+  for (let i = 0; i < 6; i++) {
+    for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
+    builder.meta("lease", `lease ${i}`, `granted at ${builder.revision}`);
+    await write(builder.memtable());
+  }
+  const compactRevision = builder.revision as Revision;
+  for (let i = 0; i < 115; i++) builder.delete(`/events/${String(i).padStart(4, "0")}`);
+  for (let i = 0; i < 4; i++) {
+    for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
+    builder.meta("alarm", `alarm ${i}`, "x".repeat(400 * i));
+    builder.meta("lease", `lease ${i}`, undefined);
+    await write(builder.memtable());
+  }
+  builder.compactTo(compactRevision);
+  await write(builder.memtable());
+  await store.compact(compactRevision);
+  await store.defragment();
+  // Leave some free pages and free blocks in the files.
+  for (let i = 0; i < 8; i++) builder.put("/things/long", "long ".repeat(400));
+  await write(
+    builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "last ".repeat(500)).memtable(),
+  );
+  builder.compactTo(builder.revision);
+  await write(builder.memtable());
+  await store.compact(builder.compactRevision as Revision);
+  for (let j = 0; j < 20; j++) builder.transaction(...randomChanges(random));
+  await write(builder.memtable());
+  model.compact(builder.compactRevision);
+  const expected = expectedOf(model);
+  compareWith(store, expected);
+  compareCounts(store, expected);
+  await store.close();
+  assert.deepEqual((await checkOnce(dir)).problems, []);
+  const bytes = readFileSync(join(dir, fileName));
+  return { bytes, values: readFileSync(valueFileOf(join(dir, fileName))), used: usedBytes(bytes), expected };
+}
+
+function randomChanges(random: Prng): Change[] {
+  const changes = new Map<string, Change>();
+  for (let j = 1 + random.below(3); j > 0; j--) {
+    const hot = random.chance(0.3);
+    const long = random.chance(0.02) ? "k".repeat(700) : "";
+    const key = `/things/${hot ? random.below(4) : random.below(150)}${long}`;
+    const lease = random.chance(0.2) ? BigInt(1 + random.below(3)) : 0n;
+    const value = "value ".repeat(random.below(random.chance(0.03) ? 600 : 12));
+    changes.set(key, random.chance(0.2) ? { delete: key } : { put: key, value, lease });
+  }
+  return [...changes.values()];
+}
+
+/** Header bytes for which any value is valid: the schema cookie and the version of the last SQLite writer. */
+const anyValue = new Set([40, 41, 42, 43, 96, 97, 98, 99]);
+
+export interface Trial {
+  readonly offset: number;
+  readonly change: number;
+  /** Whether the change alters the meaning of a used byte. */
+  readonly used: boolean;
+  /**
+   * Whether neither row checksums nor SQLite protect the byte, so that only `checkOnce` detects the change
+   * (see DESIGN.md).
+   */
+  readonly isStructure: boolean;
+  /** Whether `checkOnce` reported a problem. */
+  readonly reported: boolean;
+  /** The outcome of reading everything: correct data, an error that names the file, or wrong data. */
+  readonly read: "correct" | "rejected" | { readonly wrong: string };
+  /** The outcome of the counts, which run only if the reads were correct. */
+  readonly counted: "correct" | "rejected" | { readonly wrong: string } | undefined;
+}
+
+/** XORs the byte at `offset` with `change` in a copy of the store, then checks and reads the copy. */
+export async function tryByte(
+  dir: string,
+  store: SweptStore,
+  offset: number,
+  change: number,
+): Promise<Trial> {
+  const bytes = Buffer.from(store.bytes);
+  bytes[offset]! ^= change;
+  const put = () => {
+    rmSync(dir, { recursive: true, force: true });
+    mkdirSync(dir);
+    writeFileSync(join(dir, fileName), bytes);
+    writeFileSync(valueFileOf(join(dir, fileName)), store.values);
+  };
+  put();
+  const reported = (await checkOnce(dir)).problems.length > 0;
+  put();
+  let read: Trial["read"] = "correct";
+  let counted: Trial["counted"];
+  let backend: SqliteBackend | undefined;
+  try {
+    backend = await openLocally(dir, { pageSize });
+    read = outcomeOf(dir, () => compareWith(backend!, store.expected));
+    if (read === "correct") counted = outcomeOf(dir, () => compareCounts(backend!, store.expected));
+  } catch (error) {
+    read = outcomeOf(dir, () => {
+      throw error;
+    });
+  }
+  await backend?.close().catch(() => undefined);
+  const isStructure = store.used[offset] === ByteUse.structure;
+  return { offset, change, used: matters(store, offset, change), isStructure, reported, read, counted };
+}
+
+/** Whether the change alters the meaning of the file. */
+function matters(store: SweptStore, offset: number, change: number): boolean {
+  if (anyValue.has(offset) || store.used[offset] === ByteUse.none) return false;
+  return store.used[offset] !== ByteUse.rowidType || !emptyTypes.has(store.bytes[offset]! ^ change);
+}
+
+/** Describes the violation in a trial, or returns undefined if there is none. */
+export function violationIn(trial: Trial): string | undefined {
+  const { offset, change, used, isStructure, reported, read, counted } = trial;
+  const wrong = [read, counted].find((outcome) => typeof outcome === "object");
+  const name = `byte ${offset}, changed by ${change}`;
+  if (wrong !== undefined && !isStructure) return `${name}: ${JSON.stringify(wrong)}`;
+  if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkOnce`;
+  if (used && !reported) return `${name}: in use, but not detected by checkOnce`;
+  return undefined;
+}
+
+/** Returns a random XOR mask: a single bit half of the time. */
+export function randomMask(random: Prng): number {
+  return random.chance(0.5) ? 1 << random.below(8) : 1 + random.below(255);
+}
+
+function outcomeOf(dir: string, read: () => void): Trial["read"] {
+  try {
+    read();
+    return "correct";
+  } catch (error) {
+    const isNamed = (error as Error).message.includes(join(dir, fileName));
+    const isExpected = error instanceof BackendCorruptError || error instanceof BackendIoError;
+    return isNamed && isExpected ? "rejected" : { wrong: String(error) };
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * bbolt's pages have no checksums, so an import would store whatever a bad read of the file returns. These checksums are taken
+ * while the file is written or verified, and checked when it is read again.
+ */
+import type { Disk, DiskFile } from "../../lib/disk.ts";
+import { confirmRead } from "../../lib/runtime/confirm-read.ts";
+import { crc32 } from "../../lib/runtime/crc32.ts";
+import { blockBytes } from "./block-cache.ts";
+
+export class BlockChecksums {
+  readonly #sums: number[] = [];
+  #sizeBytes = 0;
+
+  /** Appends the next bytes of the file. */
+  add(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; ) {
+      const block = Math.floor(this.#sizeBytes / blockBytes);
+      const part = bytes.subarray(at, at + (block + 1) * blockBytes - this.#sizeBytes);
+      this.#sums[block] = crc32(part, this.#sums[block] ?? 0);
+      this.#sizeBytes += part.length;
+      at += part.length;
+    }
+  }
+
+  /** Returns the added part of `file`. Its reads reject if a block repeatedly differs from what was added. */
+  verifying(file: DiskFile, disk: Disk, path: string): Pick<DiskFile, "read" | "size" | "close"> {
+    const readBlock = async (start: number) => {
+      const block = new Uint8Array(Math.min(blockBytes, this.#sizeBytes - start));
+      await file.read(block, start);
+      if (crc32(block, 0) === this.#sums[start / blockBytes]) return block;
+      throw new Error(`checksum mismatch at offset ${start} of ${path}; check the disk`);
+    };
+    const read = async (into: Uint8Array, position: number) => {
+      const end = Math.min(position + into.length, this.#sizeBytes);
+      for (let start = position - (position % blockBytes); start < end; start += blockBytes) {
+        const block = await confirmRead(() => readBlock(start), {
+          dropCaches: () => disk.dropCache?.(path, start),
+        });
+        into.set(block.subarray(Math.max(0, position - start), end - start), Math.max(0, start - position));
+      }
+      return Math.max(0, end - position);
+    };
+    return { read, size: async () => this.#sizeBytes, close: () => file.close() };
+  }
+}

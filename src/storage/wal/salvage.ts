@@ -1,0 +1,306 @@
+/** Reads what is left of a WAL that `openWal` rejects, and replaces such a WAL. */
+import type { Entry, EntryType, HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
+import { sameBytes } from "../../lib/bytes.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Disk, DiskFile } from "../../lib/disk.ts";
+import type { RaftIndex, Term } from "../../lib/ids.ts";
+import { confirmRead } from "../../lib/runtime/confirm-read.ts";
+import { randomU32 } from "../../lib/runtime/random.ts";
+import { createSegment } from "./create-segment.ts";
+import { FileWindow, type ReadableFile } from "./file-window.ts";
+import {
+  frameHeaderBytes,
+  readFrameHeader,
+  readSegmentHeader,
+  segmentHeaderBytes,
+  unitBytes,
+} from "./format.ts";
+import { type RecordSink, readRecords } from "./records.ts";
+import { listSegments } from "./segment-list.ts";
+import { brokenSuffix, type SegmentName } from "./segment-name.ts";
+import { readFrame } from "./segment-reader.ts";
+import { classifyTail, viewOf } from "./tail.ts";
+import { WalCorruptError, WalIoError, withIoContext } from "./wal.ts";
+
+/** The unit in which the operating system reads files, and fails to. */
+const pageBytes = 4096;
+
+export interface WalFiles {
+  readonly disk: Disk;
+  readonly dir: string;
+  readonly clock: Clock;
+}
+
+export interface SalvagedLog {
+  /** Undefined if no segment's first frame is readable. */
+  readonly metadata: Uint8Array | undefined;
+  /** The last readable hard state. Its commit index is at most `last.index`. */
+  readonly hardState: HardState | undefined;
+  /** The entries that are known to continue the log at the requested position. */
+  readonly entries: readonly Entry[];
+  /** The last of `entries`, or else the requested position. */
+  readonly last: LogPosition;
+  /** Where the readable records end. It is before `last` if the tail is lost, and after it if there is a gap. */
+  readonly endIndex: number;
+  /** The index of the last readable snapshot record, or 0. */
+  readonly snapshotIndex: number;
+  /** The unreadable data that may have held entries after `last`, or a later hard state. */
+  readonly corruption: WalCorruptError | undefined;
+  /** Whether `entries` and `hardState` are what an intact WAL would have returned. */
+  readonly isComplete: boolean;
+}
+
+/**
+ * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page that stays unreadable
+ * counts as corrupt. Changes nothing.
+ * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened or no page read.
+ */
+export async function salvageWal({ disk, dir, clock }: WalFiles, after: LogPosition): Promise<SalvagedLog> {
+  const paths = (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
+  const readAll = async (skipsPages: boolean) => {
+    const sink = new Salvager(after);
+    for (const path of paths) await readSegment({ disk, clock }, path, sink, skipsPages);
+    return sink.result();
+  };
+  const confirmed = (skipsPages: boolean) =>
+    confirmRead(() => readAll(skipsPages), {
+      clock,
+      dropCaches: () => Promise.all(paths.map((path) => disk.dropCache?.(path))),
+      // A read that returns zeros looks like the end of the log, so every result needs confirmation.
+      findingOf: ({ last, endIndex, isComplete }) => `${last.index} ${endIndex} ${isComplete}`,
+    });
+  return confirmed(false).catch(async (error) => {
+    if (!isUnreadable(error)) throw error;
+    const log = await confirmed(true);
+    if (log.endIndex > 0) return log;
+    error.message +=
+      ". No entry is readable: check the disk, or move the WAL's segments away to continue without them";
+    throw error;
+  });
+}
+
+export const isUnreadable = (error: unknown): error is WalIoError =>
+  error instanceof WalIoError && error.code === "EIO" && error.operation === "read";
+
+/**
+ * Passes the data of every readable entry to `onEntry`, in no useful order. That includes entries that were overwritten, and
+ * those of replaced WALs. The data is valid only during the call.
+ */
+export async function scanEntries(
+  files: WalFiles,
+  onEntry: (type: EntryType, data: Uint8Array) => void,
+): Promise<void> {
+  const ignore = () => {};
+  const sink: SalvageSink = {
+    ...{ metadata: ignore, hardState: ignore, snapshot: ignore, position: ignore, unreadable: ignore },
+    entry: (type, _term, _index, payload, from, to) => onEntry(type, payload.subarray(from, to)),
+  };
+  const { detached, segments, broken } = await listSegments(files.disk, files.dir);
+  for (const name of [...broken, ...[...detached, ...segments].map(({ name }) => name)])
+    await readSegment(files, `${files.dir}/${name}`, sink, true);
+}
+
+interface SalvageSink extends RecordSink {
+  unreadable(error: WalCorruptError): void;
+}
+
+async function readSegment(
+  { disk, clock }: Omit<WalFiles, "dir">,
+  path: string,
+  sink: SalvageSink,
+  skipsPages: boolean,
+): Promise<void> {
+  const file = await withIoContext("open", path, disk.open(path, "read"));
+  try {
+    await readFrames(await FileWindow.create(skipsPages ? withoutBadPages(file) : file, path), sink, clock);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Returns garbage for each page that fails with EIO. Zeros would look like the end of the log. */
+function withoutBadPages(file: DiskFile): ReadableFile {
+  const read = (into: Uint8Array, position: number): Promise<number> =>
+    file.read(into, position).catch(async (error) => {
+      if (error.code !== "EIO") throw error;
+      const firstBytes = pageBytes - (position % pageBytes);
+      if (into.length <= firstBytes) return into.fill(0xee).length;
+      let count = 0;
+      for (let from = 0, to = firstBytes; from < into.length; from = to, to += pageBytes)
+        count += await read(into.subarray(from, to), position + from);
+      return count;
+    });
+  return { size: () => file.size(), read };
+}
+
+async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
+  const { detached, segments } = await listSegments(disk, dir);
+  return [...detached, ...segments];
+}
+
+/** Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one. */
+async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<void> {
+  const unreadable = (offset: number, reason: string) =>
+    sink.unreadable(new WalCorruptError(window.path, offset, reason));
+  const start = readSegmentHeader(viewOf(await window.bytes(0, segmentHeaderBytes)));
+  let known = typeof start === "string" ? undefined : { salt: start.header.salt, chain: start.checksum };
+  let isSearching = true;
+  unreadable(0, "missing or corrupt data before the first valid frame");
+  for (let position = segmentHeaderBytes; position + frameHeaderBytes <= window.sizeBytes; ) {
+    const view = viewOf(await window.bytes(position, frameHeaderBytes));
+    const salt = known?.salt ?? view.getUint32(4, true);
+    const header = readFrameHeader(view, 0, salt, position);
+    const chain = typeof header === "string" ? 0 : header.chain;
+    const frame = await readFrame(window, { position, salt, chain }, clock);
+    if ("payload" in frame) {
+      if (!isSearching && chain !== known?.chain) unreadable(position, "broken frame checksum chain");
+      readRecords(frame.payload, sink);
+      known = { salt, chain: frame.header.headerChecksum };
+      isSearching = false;
+      position += frameHeaderBytes + frame.payload.length;
+      continue;
+    }
+    try {
+      if (!isSearching) return void (await classifyTail(window, frame, clock));
+    } catch (error) {
+      if (!(error instanceof WalCorruptError)) throw error;
+      unreadable(position, frame.reason);
+      isSearching = true;
+    }
+    position += unitBytes;
+  }
+}
+
+/** Like `WalReplay`, but records may be missing anywhere. They may have overwritten entries that were read before them. */
+class Salvager implements SalvageSink {
+  readonly #after: LogPosition;
+  readonly #entries: Entry[] = [];
+  #metadata: Uint8Array | undefined;
+  #hardState: HardState | undefined;
+  #snapshotIndex = 0;
+  /** The current segment. Each starts with a call of `unreadable`. */
+  #path = "";
+  /** The end of the log according to the latest record. */
+  #end = { index: 0, term: 0 };
+  /** The latest commit index that was written while the log was known to end with `#entries`. */
+  #commit = 0;
+  /** Whether the WAL has a different entry at `#after`, so that the following ones are from another leader. */
+  #isStale = false;
+  /** Unreadable data that no later record has made irrelevant, for the entries and for the hard state. */
+  #hidesEntries: WalCorruptError | undefined;
+  #hidesHardState: WalCorruptError | undefined;
+
+  constructor(after: LogPosition) {
+    this.#after = after;
+  }
+
+  result(): SalvagedLog {
+    const { index, term } = this.#entries.at(-1) ?? this.#after;
+    const state = this.#hardState;
+    const commit = Math.max(this.#after.index, Math.min(this.#commit, index)) as RaftIndex;
+    const corruption = this.#hidesEntries ?? this.#hidesHardState;
+    const endIndex = Math.max(this.#end.index, state?.commit ?? 0);
+    return {
+      metadata: this.#metadata,
+      hardState: state && { ...state, commit },
+      entries: this.#entries,
+      last: { index, term },
+      endIndex,
+      snapshotIndex: this.#snapshotIndex,
+      corruption,
+      isComplete: this.#metadata !== undefined && !corruption && this.#isAtEnd && endIndex === index,
+    };
+  }
+
+  get #isAtEnd(): boolean {
+    const { index, term } = this.#entries.at(-1) ?? this.#after;
+    return index === this.#end.index && term === this.#end.term;
+  }
+
+  unreadable(error: WalCorruptError): void {
+    this.#path = error.file;
+    this.#hidesEntries ??= error;
+    this.#hidesHardState ??= error;
+  }
+
+  metadata(metadata: Uint8Array): void {
+    if (this.#metadata !== undefined && !sameBytes(this.#metadata, metadata))
+      throw new WalCorruptError(this.#path, 0, "metadata mismatch with the previous segment");
+    this.#metadata = metadata;
+  }
+
+  hardState(state: HardState): void {
+    this.#hardState = state;
+    this.#hidesHardState = undefined;
+    if (this.#isAtEnd && !this.#hidesEntries) this.#commit = state.commit;
+  }
+
+  position(index: RaftIndex, term: Term): void {
+    this.#end = { index, term };
+    if (index <= this.#after.index) {
+      this.#entries.length = 0;
+      this.#isStale = index === this.#after.index && term !== this.#after.term;
+    }
+    if (index <= this.#after.index || this.#isAtEnd) this.#hidesEntries = undefined;
+  }
+
+  snapshot({ index, term }: SnapshotMetadata): void {
+    this.#snapshotIndex = index;
+    const at = index - this.#after.index;
+    const conflicts = at === 0 ? this.#isStale : (this.#entries[at - 1]?.term ?? term) !== term;
+    if (conflicts) this.#entries.length = 0;
+    if (conflicts || index > this.#end.index) this.position(index, term);
+  }
+
+  entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {
+    const at = index - this.#after.index - 1;
+    const previous = at === 0 ? this.#after : this.#entries[at - 1];
+    // Neighbors of one term come from one leader, whatever was written between them.
+    const isCertain = at === 0 || !this.#hidesEntries || term === previous?.term;
+    if (previous !== undefined && previous.term <= term && isCertain && !this.#isStale) {
+      this.#entries.length = at;
+      this.#entries.push({ type, term, index, data: payload.slice(from, to) });
+    }
+    this.position(index, term);
+  }
+}
+
+export interface ReplacementLog {
+  readonly metadata: Uint8Array;
+  /** The store's position, after which `entries` start. Undefined if nothing was applied. */
+  readonly snapshot: SnapshotMetadata | undefined;
+  readonly entries: readonly Entry[];
+  readonly hardState: HardState | undefined;
+}
+
+/**
+ * Atomically and durably replaces the WAL, which must not be open. The old segments are kept as `.broken` files until the new
+ * segment is removed. Returns their paths by their former names.
+ * @throws WalIoError
+ */
+export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): Promise<Map<string, string>> {
+  const { snapshot, hardState } = log;
+  const old = await allSegments(disk, dir);
+  const { name, file } = await createSegment({
+    ...log,
+    disk,
+    dir,
+    sync: true,
+    state: {
+      lastIndex: snapshot?.index ?? (0 as RaftIndex),
+      lastTerm: snapshot?.term ?? (0 as Term),
+      hardState,
+      snapshot,
+    },
+    // The gap in the sequence detaches the old segments.
+    sequence: (old.at(-1)?.sequence ?? 0) + 2,
+    salt: randomU32(),
+    previousEnd: 0,
+    previousChain: 0,
+  });
+  await file.close();
+  const kept = new Map(old.map((one) => [one.name, `${dir}/${name.name}.${one.name}${brokenSuffix}`]));
+  for (const [from, to] of kept) await withIoContext("rename", to, disk.rename(`${dir}/${from}`, to));
+  await withIoContext("sync", dir, disk.syncDir(dir));
+  return kept;
+}

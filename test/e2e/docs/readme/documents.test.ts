@@ -1,0 +1,40 @@
+/** Checks, without running them, that no documented command is missing from the suites. */
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { it } from "node:test";
+import { CodeBlocks } from "../../../framework/document-session.ts";
+import { repository } from "../../../framework/paths.ts";
+import { documents } from "./documents.ts";
+
+/** Pages whose commands this suite does not run, each with the reason. */
+const otherPages: Readonly<Record<string, string>> = {
+  "docs/operations/installation.md":
+    "the newcomer suite runs the archive commands; the rest needs systemd, Docker or a registry",
+  "docs/operations/disaster-recovery.md": "the deb suite runs it",
+  "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
+  "docs/clients/recipes.md": "the clients suite runs it",
+  "docs/clients/javascript-tooling.md": "the package suite runs it",
+};
+
+it("lists every page that has shell commands", () => {
+  const pages = readdirSync(join(repository, "docs"), { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".md"))
+    .map((name) => `docs/${name.replaceAll("\\", "/")}`)
+    .filter((path) => new CodeBlocks(path).unusedCommands.length > 0);
+  const isListed = (page: string) => page in otherPages || documents.some(({ path }) => path === page);
+  assert.deepEqual(
+    pages.filter((page) => !isListed(page)),
+    [],
+  );
+});
+
+it("runs every shell block of a guide, or gives the reason for omitting it", () => {
+  for (const { path, script, notRun = {} } of documents) {
+    if (script === undefined) continue;
+    const page = new CodeBlocks(path);
+    script(page);
+    page.take(...Object.keys(notRun));
+    assert.deepEqual(page.unusedCommands, [], path);
+  }
+});

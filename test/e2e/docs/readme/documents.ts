@@ -1,0 +1,114 @@
+/**
+ * The documents whose code blocks are executed, and the expected output. Patterns may match in any order,
+ * because servers and watches print concurrently.
+ */
+import type { CodeBlocks } from "../../../framework/document-session.ts";
+import { guides } from "./guides.ts";
+
+export interface Document {
+  readonly path: string;
+  /** The working directory: a clone of the repository, or an empty directory with the binary in PATH. */
+  readonly workDir: "clone" | "empty";
+  /** The document assumes a server running on port 2379. */
+  readonly hasServer?: true;
+  /** The document assumes a PostgreSQL server with TLS. `PGPORT` has its port, and `DATABASE_CA` its CA file. */
+  readonly hasPostgres?: true;
+  /** The document may require a newer Node version than the host has. */
+  readonly needsNewNode?: true;
+  /** Builds the script from the document's blocks. By default, all blocks run verbatim and in order. */
+  readonly script?: (page: CodeBlocks) => string;
+  /** An excerpt of each `sh` block that `script` omits, with the reason. */
+  readonly notRun?: Readonly<Record<string, string>>;
+  readonly expected: Readonly<Record<string, RegExp>>;
+}
+
+/** The README comes first, because it builds the binary that the other documents use. */
+export const documents: readonly Document[] = [
+  {
+    path: "README.md",
+    workDir: "clone",
+    expected: {
+      "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
+      "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
+      "curl reads the key": /"key":"greeting",.*"value":"hello"/,
+      "npm test passes": /^ *[1-9]\d* pass\n(?:.*\n)? *0 fail$/m,
+      "the binary reads the key": /^greeting\nhello$/m,
+      "the configuration file starts a member": /"starting an etcd server".*"name":"node1"/,
+    },
+  },
+  {
+    path: "docs/getting-started.md",
+    workDir: "clone",
+    expected: {
+      "the binary prints its version": /^etclite Version: /m,
+      "a key is written and read": /^OK\ngreeting\nhello$/m,
+      "a watch reports past and new events": /^PUT\ngreeting\nhello\n(?:OK\n)?PUT\ngreeting\ngood morning$/m,
+      "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
+      "Python writes and reads the key": /^b'hello from Python'$/m,
+      "three members respond": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
+      "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
+      "a user is limited to the granted permissions":
+        /^Error: etcdserver: permission denied\ndenied, as expected$/m,
+    },
+  },
+  {
+    path: "docs/clients/other-languages.md",
+    workDir: "empty",
+    hasServer: true,
+    expected: {
+      "a key with a lease": /^OK$/m,
+      "keys in base64": /"key":"Zm9v",.*"value":"YmFy"/,
+      "keys as text": /"key":"foo",.*"value":"bar"/,
+    },
+  },
+  {
+    path: "docs/operations/clustering.md",
+    workDir: "empty",
+    expected: {
+      "a learner is added": /^Member \w+ added as learner to cluster/m,
+      "the learner is promoted": /^Member \w+ promoted in cluster/m,
+      "the member is removed": /^Member \w+ removed from cluster/m,
+    },
+  },
+  {
+    path: "docs/operations/backup.md",
+    workDir: "clone",
+    expected: {
+      "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
+      "the history of a key shows its deletion": /^ +4 .* deleted$/m,
+      "the preceding revision is restored":
+        /, revision 5 [\s\S]*^First change not restored, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
+      "the backup files are intact": /^All \d+ files are intact\.$/m,
+      "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
+      "the restored data directory is intact": /^no problems found$/m,
+      "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
+    },
+  },
+  {
+    path: "docs/operations/maintenance.md",
+    workDir: "empty",
+    expected: {
+      "compaction removes the old version and keeps the current one":
+        /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
+      "the member is defragmented": /^Finished defragmenting etcd member/m,
+      "the quota is exceeded":
+        /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
+      "writes are accepted again":
+        /^compacted revision \d+\nFinished defragmenting.*\nmemberID:\d+ alarm:NOSPACE\nOK$/m,
+      "a snapshot is saved": /^Snapshot saved at snapshot\.db$/m,
+      "the snapshot has the member's hash": /^http:\S+, (\d+), (\d+)$[\s\S]*^\1, \2, \d+$/m,
+      "the data directory is intact": /^no problems found$/m,
+    },
+  },
+
+  {
+    path: "docs/clients/embedding.md",
+    workDir: "clone",
+    needsNewNode: true,
+    expected: {
+      "a test replaces the leader": /^m\d replaced m\d\nblue$/m,
+      "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,
+    },
+  },
+  ...guides,
+];

@@ -1,0 +1,316 @@
+/**
+ * Guides that cannot be pasted into one shell, because they span several hosts, use system paths or assume
+ * existing data. Each script runs the guide's own code blocks, with local addresses and paths substituted.
+ */
+import { CodeBlocks } from "../../../framework/document-session.ts";
+import type { Document } from "./documents.ts";
+
+/** `start` runs a server on the directory `data` and waits until it is healthy. `stop` shuts it down. */
+const serverFunctions = `ready() {
+  server=$!
+  until curl -sf 127.0.0.1:2379/health > /dev/null; do kill -0 $server; sleep 0.2; done
+}
+start() {
+etclite --data-dir data "$@" 2>> server.log &
+  ready
+}
+stop() { kill $server; wait $server || true; }
+`;
+
+/** Supplies the password to the prompts of every `etclite ctl` command in `commands`. */
+const withPassword = (password: string, commands: string): string =>
+  commands.replace(/^(?:\w+=\S+ )?etclite ctl/gm, `printf '${password}\\n${password}\\n' | $&`);
+
+/** Linux sends from 127.0.0.1 to every loopback address, so member certificates must also list that address. */
+const certificates = (page: CodeBlocks): string =>
+  page.take("openssl req -x509").replace("IP:10.0.0.$i", "$&,IP:127.0.0.1");
+
+/** The three hosts are loopback addresses, each with a directory as its root file system. */
+function production(page: CodeBlocks): string {
+  const configure = [
+    page.take("install -d -g etclite", ".aws/config"),
+    page.write("/etc/etclite/etclite.yml", "initial-cluster-token"),
+  ].join("");
+  const host = (n: number): string =>
+    configure
+      .replace(/^(?!initial-cluster:).*/gm, (line) =>
+        line.replaceAll("node1", `node${n}`).replaceAll("10.0.0.1", `10.0.0.${n}`),
+      )
+      .replace(/ -[og] etclite/g, "")
+      .replace(/\/(?:etc|var)\//g, `host${n}$&`);
+  const script = `${certificates(page)}
+${[1, 2, 3].map((n) => `mkdir -p host${n}/var/log/etclite\n${host(n)}`).join("")}
+systemctl() {
+  for n in 1 2 3; do etclite --config-file host$n/etc/etclite/etclite.yml 2> host$n/server.log & done
+  for n in 1 2 3; do until curl -sf 10.0.0.$n:2381/readyz; do kill -0 $!; sleep 0.2; done; done
+}
+runuser() { shift 3; "$@"; }
+${page.take("systemctl enable", "endpoint health", "role add app", "/other/greeting")}
+until etclite utl backups --from s3://my-bucket/etclite/production-1 | grep -q revisions; do sleep 1; done
+${page.take("utl backups", "/readyz")}
+cat host*/var/log/etclite/audit.log`;
+  return script.replaceAll("10.0.0.", "127.0.0.").replaceAll("2381", "42379").replaceAll("s3://", "");
+}
+
+function tls(page: CodeBlocks): string {
+  const script = `${certificates(new CodeBlocks("docs/operations/production-deployment.md"))}
+for name in server member; do cp node1.crt $name.crt; cp node1.key $name.key; done
+${page.take("--cert-file").trimEnd()} 2> server.log &
+export ETCDCTL_ENDPOINTS=https://etcd.example:2379 ETCDCTL_CACERT=ca.crt
+until etclite ctl --cert app.crt --key app.key put greeting hello; do kill -0 $!; sleep 0.2; done
+etclite ctl --command-timeout 2s get greeting || echo rejected`;
+  return script.replaceAll("etcd.example", "127.0.0.1").replaceAll("//0.0.0.0", "//127.0.0.1");
+}
+
+function tokens(page: CodeBlocks): string {
+  /** In these blocks, "..." stands for the member's other flags. */
+  const restart = (excerpt: string) =>
+    `stop\n${page.take(excerpt).replace(/^etclite (.*) \.\.\.$/m, "start $1")}`;
+  const setup = page.take("user add root", "role add app", "user add alice", "auth enable", "--user alice");
+  const script = `${serverFunctions}umask 077
+start
+${withPassword("old", setup)}
+${restart("--auth-token-persistent")}
+etclite ctl --user alice:old get /app/greeting
+${restart("--auth-token=file:")}
+${withPassword("new", page.take("user passwd root"))}
+unset ETCDCTL_AUTH_JWT_TOKEN
+etclite ctl --user root:new user list`;
+  return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
+}
+
+function auditLog(page: CodeBlocks): string {
+  return `${serverFunctions}start --audit-log audit.log
+etclite ctl user add root:secret
+etclite ctl auth enable
+etclite ctl put denied value || true
+export ETCDCTL_USER=root:secret
+etclite ctl put /config/db postgres://db1
+until grep -q /config/db audit.log && grep -qs refused audit.denied.log; do sleep 0.2; done
+${page.take("/config/db\n")}
+cp audit.log a.log; touch b.log c.log
+${page.take("--audit-log a.log")}
+${page
+  .take("jq -c")
+  .replace("/var/log/etclite/", "")
+  .replace(/"20\d\d-/, '"2000-')}`;
+}
+
+/** etclite's export supplies the etcd data directory. The `clients` suite migrates the data of a real etcd. */
+function moving(page: CodeBlocks): string {
+  const script = `${serverFunctions}etcdctl() { etclite ctl "$@"; }
+start
+etcdctl put greeting hello
+${page.take("endpoint status", "endpoint hashkv")}
+stop
+mv data /var/lib/etcd
+${page.take("utl export")}
+rm -r /var/lib/etcd; mv /var/lib/etcd.back /var/lib/etcd
+${page.take("utl import")}
+mv /var/lib/etclite/data data
+start
+etcdctl get greeting
+cd /var/lib/etcd
+${page.take("snapshot restore")}
+etclite utl check --data-dir NEW-DATA-DIR`;
+  return script.replaceAll("/var/lib/", "");
+}
+
+/** Python writes kine's rows. The `kubernetes` suite imports the data of a real kine. */
+function kine(page: CodeBlocks): string {
+  const script = `${serverFunctions}python3 -c "
+import sqlite3
+sqlite3.connect('state.db').executescript('''
+CREATE TABLE kine (id INTEGER PRIMARY KEY, name, created, deleted, create_revision, prev_revision, lease, value);
+INSERT INTO kine VALUES (1, 'compact_rev_key', 1, 0, 0, 0, 0, NULL), (42, 'greeting', 1, 0, 0, 0, 0, 'hello');
+''')"
+${page.take("state.db --to", "snapshot restore")}
+start
+etclite ctl get greeting -w fields`;
+  return script.replaceAll(/\/var\/lib\/\S+\//g, "");
+}
+
+function grpcProxy(page: CodeBlocks): string {
+  const commands = page
+    .take("grpc-proxy start")
+    .replace(/^etcdctl (.*)\n/m, "etclite ctl $1 > events &\n")
+    .replace(
+      "\netclite ctl",
+      " 2> proxy.log &\nuntil curl -sf 127.0.0.1:23790/health; do kill -0 $!; sleep 0.2; done$&",
+    );
+  return `unset ETCDCTL_ENDPOINTS
+${commands}until grep -s -A2 -m1 PUT events; do kill -0 $!; etclite ctl --endpoints 127.0.0.1:2379 put /config/a 1; sleep 0.2; done`
+    .replaceAll("23790", "12379")
+    .replace(/10\.0\.0\.\d/g, "127.0.0.1");
+}
+
+function browsers(page: CodeBlocks): string {
+  return `${page.take("/v3/kv/put").trimEnd()} > events &
+${page.write("socket.mjs", "new WebSocket")}node socket.mjs > messages &
+until grep -qs again events && grep -qs again messages; do etclite ctl put greeting again; sleep 0.2; done
+cat events messages`;
+}
+
+function testing(page: CodeBlocks): string {
+  const install = new CodeBlocks("docs/clients/embedding.md")
+    .take("npm pack")
+    .replaceAll("my-app", "my-tests");
+  return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
+${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
+mkdir go python java
+(cd go; ${page.write("greeting_test.go", "package greeting")}${page.take("go mod init")})
+(cd python; ${page.write("test_greeting.py", "import pytest")}${page.take("python3 -m venv")})
+cd java; mkdir -p src/test/java
+${page.write("src/test/java/GreetingTest.java", "class GreetingTest")}${page.write("pom.xml", "<project")}
+${page.take("mvn test")}`;
+}
+
+/** The test server already has the role and the database that the guide creates. */
+function sharedLog(page: CodeBlocks): string {
+  const script = `cp "$DATABASE_CA" db-ca.crt
+psql --host db.example.com --username postgres --command 'DROP DATABASE etclite' --command 'DROP ROLE etclite'
+${page.take("CREATE ROLE", "member list", "rm -r m1.etcd", "12379 etclite ctl get", "pg_dump")}
+etclite ctl put greeting mistake
+${page.take("kill $m1 $m2 &&", "pg_restore", "mark-restored", "; start 2")}
+etclite ctl get greeting --print-value-only | sed 's/^/restored: /'
+${page.take("snapshot restore", "--force-new-cluster")}
+url="$url&schema=moved"
+start 3
+ETCDCTL_ENDPOINTS=127.0.0.1:32379 etclite ctl get greeting --print-value-only | sed 's/^/moved: /'`;
+  return script.replace("@db.example.com", "@127.0.0.1:'$PGPORT'").replaceAll("db.example.com", "127.0.0.1");
+}
+
+export const guides: readonly Document[] = [
+  {
+    path: "docs/operations/shared-log.md",
+    workDir: "empty",
+    hasPostgres: true,
+    script: sharedLog,
+    notRun: { "--replicas=0": "the chart suite runs it", "--replicas=2": "the chart suite runs it" },
+    expected: {
+      "a restore undoes a later write": /^restored: hello again$/m,
+      "both members are listed": /(?:^\w+, started, m[12], .*\n){2}/m,
+      "a member without data reads the write that it missed": /^ok\ngreeting\nhello again$/m,
+      "a member's cache becomes a Raft cluster": /^greeting\nhello again\nreplication\nraft$/m,
+      "a new log starts from the snapshot": /^moved: hello again$/m,
+    },
+  },
+  {
+    path: "docs/operations/production-deployment.md",
+    workDir: "empty",
+    script: production,
+    notRun: {
+      "apt install": "needs a host with systemd; the deb suite installs the package",
+      "openssl pkcs12": "the browser suite runs it",
+      pk12util: "the browser suite runs it",
+    },
+    expected: {
+      "three members are healthy": /(?:^https:\S+ is healthy.*\n){3}/m,
+      "authentication is enabled": /^Authentication Status: true$/m,
+      "the user is limited to its prefix":
+        /^OK\n(?:.*\n)*Error: etcdserver: permission denied\ndenied, as expected$/m,
+      "the backup is intact": /^All \d+ files are intact\.$/m,
+      "metrics are served without TLS": /^etcd_server_has_leader 1$/m,
+      "the certificates are monitored": /^etclite_certificate_days_left\S* 36[45]/m,
+      "the write is audited": /"user":"app".*"put":"\/app\/greeting"/,
+    },
+  },
+  {
+    path: "docs/operations/tls.md",
+    workDir: "empty",
+    script: tls,
+    expected: { "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m },
+  },
+  {
+    path: "docs/operations/authentication.md",
+    workDir: "empty",
+    script: tokens,
+    expected: {
+      "the user writes and reads its key": /^\/app\/greeting\nhello$/m,
+      "the new root password works": /Password updated\nalice\nroot$/m,
+    },
+  },
+  {
+    path: "docs/operations/audit-log.md",
+    workDir: "empty",
+    script: auditLog,
+    expected: {
+      "the server and the files both name the author": /(?:^ +2 .* root 127\.0\.0\.1:\d+ .*\n){2}/m,
+      "the denial is listed": /"refused":"etcdserver: user name is empty"/,
+    },
+  },
+  {
+    path: "docs/operations/upgrading.md",
+    workDir: "empty",
+    hasServer: true,
+    script: (page) => page.take("snapshot save", "endpoint status", "endpoint hashkv"),
+    expected: {
+      "a snapshot is saved": /^Snapshot saved at before\.db$/m,
+      "the member reports its hash": /^http:\S+, \d+, 1$/m,
+    },
+  },
+  {
+    path: "docs/operations/migrating-from-etcd.md",
+    workDir: "empty",
+    script: moving,
+    expected: {
+      "a key survives the export and the import": /^greeting\nhello$/m,
+      "the database file is restored": /^no problems found$/m,
+    },
+  },
+  {
+    path: "docs/operations/migrating-from-kine.md",
+    workDir: "empty",
+    script: kine,
+    notRun: {
+      "systemctl stop k3s": "needs k3s",
+      "--password-file": "needs PostgreSQL; the kubernetes suite runs such a command",
+    },
+    expected: { "a key keeps its revision": /^"ModRevision" : 42\n"Version" : 1\n"Value" : "hello"$/m },
+  },
+  {
+    path: "docs/operations/corruption.md",
+    workDir: "empty",
+    script: (page) =>
+      `${serverFunctions}start\netclite ctl put a 1\nstop\n${page.take("utl repair").replace("/var/lib/etclite/", "")}`,
+    expected: { "the database is rebuilt": /^no data was lost$/m },
+  },
+  {
+    path: "docs/operations/grpc-proxy.md",
+    workDir: "empty",
+    hasServer: true,
+    script: grpcProxy,
+    expected: { "a watch receives events through the proxy": /^PUT\n\/config\/a\n1$/m },
+  },
+  {
+    path: "docs/clients/http-api.md",
+    workDir: "empty",
+    hasServer: true,
+    needsNewNode: true,
+    script: browsers,
+    expected: {
+      "a value is returned as text": /"value":"grüß dich"/,
+      "the transaction succeeds": /"succeeded":true/,
+      "the lock is acquired": /"key":"job\/[0-9a-f]+"/,
+      "the delete returns the previous value": /"prev_kvs":.*"value":"hello"/,
+      "the HTTP watch receives an event": /"events":.*"value":"again"/,
+      "the WebSocket receives an event": /value: 'again'/,
+    },
+  },
+  {
+    path: "docs/clients/testing.md",
+    workDir: "clone",
+    needsNewNode: true,
+    script: testing,
+    notRun: { "cargo init": "needs protoc and a long Rust build" },
+    expected: {
+      "the seed is written": /^\/config\/color\nblue$/m,
+      "the cluster survives the loss of its leader":
+        /^m\d is killed\nm\d\ngreeting\nhello\nall members are restored$/m,
+      "the JavaScript test passes": /^\S+ pass 1$/m,
+      "the Go test passes": /^ok\s+greeting\s/m,
+      "the Python test passes": / 1 passed/,
+      "the Java test passes": /Tests run: 1, Failures: 0, Errors: 0/,
+    },
+  },
+];

@@ -1,0 +1,137 @@
+/**
+ * `npm run suite -- readme`: executes the code blocks of README.md and other documents, each document from
+ * top to bottom in one shell. The README runs in a fresh copy of the repository, so it installs, compiles and
+ * starts the code under test. The ports are changed, to avoid conflicts with a server running on the
+ * host; guides.ts lists the further substitutions for guides that span several hosts.
+ */
+import assert from "node:assert/strict";
+import { copyFileSync, existsSync, mkdirSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { parseArgs } from "node:util";
+import { CodeBlocks, sessionOf } from "../../../framework/document-session.ts";
+import { exec, mustExec } from "../../../framework/exec.ts";
+import { httpGet } from "../../../framework/http.ts";
+import { repository } from "../../../framework/paths.ts";
+import { freePortNames, type PortNames, withPorts } from "../../../framework/port-names.ts";
+import { PostgresServer } from "../../../framework/postgres.ts";
+import { Report } from "../../../framework/report.ts";
+import { fetchBinary, node as newNode } from "../../../framework/runtimes.ts";
+import { commonOptions, scratchDir } from "../../../framework/scratch.ts";
+import { ScriptRun } from "../../../framework/script-run.ts";
+import { ServerProcess } from "../../../framework/server-process.ts";
+import { type Document, documents } from "./documents.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    dir: commonOptions.dir,
+    keep: commonOptions.keep,
+    only: { type: "string" },
+    help: { type: "boolean", short: "h", default: false },
+  },
+});
+if (options.help) {
+  console.log(`usage: npm run suite -- readme [options]
+  --only PATH     one of ${documents.map(({ path }) => path).join(", ")}; uses the binary in dist
+  --dir PATH      parent of the temporary directory (default: the system's)
+  --keep          keep the temporary directory`);
+  process.exit(0);
+}
+
+/** Most of the time is spent in `npm test` and in downloads from npm and PyPI. */
+const minutesMax = 20;
+const scratch = scratchDir("readme", options);
+const clone = join(scratch, "etclite");
+/** The README builds the binary in the copy. With `--only`, the repository's existing binary is used. */
+const binaryDir = join(options.only === undefined ? clone : repository, "dist");
+const reports: Report[] = [];
+
+await copyRepository(clone);
+for (const document of documents)
+  if (options.only === undefined || options.only === document.path) await runDocument(document);
+const total = new Report();
+total.addAll(reports);
+total.finish();
+
+async function runDocument(document: Document): Promise<void> {
+  const report = new Report({ prefix: document.path });
+  reports.push(report);
+  const ports = await freePortNames();
+  const dir = document.workDir === "clone" ? clone : join(scratch, basename(document.path, ".md"));
+  mkdirSync(dir, { recursive: true });
+  const server = document.hasServer && (await startServer(ports));
+  const postgres = document.hasPostgres && (await PostgresServer.start({ tls: true }));
+  const node = document.needsNewNode && dirname(await fetchBinary(newNode));
+  const path = [node, binaryDir, process.env["PATH"]].filter(Boolean).join(":");
+  const run = new ScriptRun(scriptOf(document, ports), dir, {
+    PATH: path,
+    HOME: process.env["HOME"],
+    ...(postgres && { PGPORT: String(postgres.port), DATABASE_CA: postgres.caFile }),
+    ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
+    // etcdctl's default timeout of five seconds is too short for a busy test host.
+    ETCDCTL_COMMAND_TIMEOUT: "30s",
+  });
+  try {
+    let output = "";
+    const succeeds = async () => {
+      const result = await run.ended;
+      output = result.output;
+      assert.equal(result.status, 0, output.slice(-6000));
+    };
+    await report.check("every command succeeds", succeeds, minutesMax * 60_000);
+    for (const [what, pattern] of Object.entries(document.expected))
+      await report.check(what, () => assert.match(output, pattern));
+    if (document.path === "docs/getting-started.md")
+      await report.check("clients without TLS or without a user are rejected", () =>
+        rejectsAnonymousClients(ports),
+      );
+  } finally {
+    await run.end();
+    if (server) await server.stop(5_000);
+    await postgres?.stop();
+  }
+}
+
+/** The README runs its servers in the foreground. Here each runs in the background and replaces the previous one. */
+function scriptOf({ path, script: build }: Document, ports: PortNames): string {
+  const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports);
+  if (path !== "README.md") return script;
+  const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
+  // The shell that npm starts does not forward signals, so the server of `npm start` is found by its arguments.
+  const serve = `serve() {
+  if [ -n "\${server:-}" ]; then pkill -f '^bun .* --listen-client-urls ${client} '; wait $server || true; fi
+  "$@" & server=$!
+  until curl -sf ${client}/health; do kill -0 $server; sleep 1; done
+}`;
+  const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
+  return `${serve}\n${script.replace(/^npm start$/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
+}
+
+/** Copies the tracked and untracked files that git does not ignore, including uncommitted changes. */
+async function copyRepository(target: string): Promise<void> {
+  const flags = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate"];
+  const { stdout } = await mustExec("git", flags, { cwd: repository });
+  for (const path of stdout.split("\0")) {
+    if (path === "" || !existsSync(join(repository, path))) continue; // an uncommitted deletion
+    mkdirSync(dirname(join(target, path)), { recursive: true });
+    copyFileSync(join(repository, path), join(target, path));
+  }
+}
+
+function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
+  const dir = join(scratch, `server-${client}`);
+  const [clientPort, peerPort] = [Number(client), Number(peer)];
+  return ServerProcess.ready({ binary: join(binaryDir, "etclite"), dir, clientPort, peerPort });
+}
+
+async function rejectsAnonymousClients({ client }: PortNames): Promise<void> {
+  const port = `1${client}`;
+  const plain = await httpGet(Number(port), "/version").catch(() => undefined);
+  assert.notEqual(plain?.status, 200, "the server responded without TLS");
+  const env = { ETCDCTL_CACERT: "ca.crt", ETCDCTL_ENDPOINTS: `https://127.0.0.1:${port}` };
+  const { status, stderr } = await exec(join(binaryDir, "etclite"), ["ctl", "get", "app/greeting"], {
+    cwd: join(scratch, "try-etclite", "secure"),
+    env,
+  });
+  assert.notEqual(status, 0);
+  assert.match(stderr, /user name is empty/);
+}

@@ -1,0 +1,97 @@
+/** The data that makes responses large, and the client that sets up each case. */
+
+import { extensionServices, services } from "../../../../src/api/grpc/services.ts";
+import { decode } from "../../../../src/codec/messages.ts";
+import { methodsOf, type NameOf, type ServiceMethod } from "../../../../src/codec/services.ts";
+import { GrpcClient } from "../../../framework/grpc-client.ts";
+import { requestBytesMax, toProtobuf } from "./protocols.ts";
+
+/** Every method of the server, by `Service/Method`. */
+export const methods: ReadonlyMap<string, ServiceMethod> = new Map(
+  [...services, ...extensionServices]
+    .flatMap(methodsOf)
+    .map((method) => [method.path.split(".").at(-1)!, method]),
+);
+
+/** The size of a field that fills a request. */
+export const fieldBytes = requestBytesMax - 256;
+export const largeValues = 64;
+export const smallKeys = 100_000;
+export const leases = 20_000;
+export const accounts = 1_000;
+/** The lease that the small keys are attached to. The IDs up to `leases` exist as well. */
+export const sharedLease = 1n;
+
+export const bytes = (text: string): Uint8Array => Buffer.from(text);
+/** `start`, extended to `length` characters. */
+export const long = (start: string, length = fieldBytes): string => start.padEnd(length, "a");
+/** The key range of a prefix that ends with a slash. */
+export const under = (prefix: string) => ({
+  key: bytes(prefix),
+  range_end: bytes(`${prefix.slice(0, -1)}0`),
+});
+export const times = <T>(count: number, make: (index: number) => T): T[] =>
+  Array.from({ length: count }, (_, index) => make(index));
+
+export class Fixture {
+  token = "";
+  readonly #client: GrpcClient;
+
+  constructor(url: string) {
+    this.#client = new GrpcClient(url);
+  }
+
+  /** Calls a unary method over gRPC, as root. */
+  async call<Response = unknown>(name: string, request: object = {}): Promise<Response> {
+    const method = methods.get(name)!;
+    const metadata = this.token === "" ? {} : { token: this.token };
+    const response = await this.#client.unary(method.path, toProtobuf(method, request), 120_000, metadata);
+    return decode(method.output as NameOf<Response>, response);
+  }
+
+  async populate(): Promise<void> {
+    await this.#repeat(leases, (i) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n }));
+    for (let i = 0; i < largeValues; i++) await this.put(`large/${i}`, long(""));
+    for (let i = 0; i < 8; i++) await this.put(long(`long/${i}`), "");
+    await this.putSmallKeys("small/", smallKeys, sharedLease);
+    await this.call("Auth/UserAdd", { name: "root", password: "root" });
+    await this.call("Auth/UserGrantRole", { user: "root", role: "root" });
+    await this.#repeat(accounts, async (i) => {
+      const name = long(`${i}-`, 100);
+      await this.call("Auth/UserAdd", { name, options: { no_password: true } });
+      await this.call("Auth/RoleAdd", { name });
+    });
+    await this.call("Auth/AuthEnable");
+    await this.logIn();
+  }
+
+  async logIn(): Promise<void> {
+    this.token = "";
+    const credentials = { name: "root", password: "root" };
+    this.token = (await this.call<{ token: string }>("Auth/Authenticate", credentials)).token;
+  }
+
+  /** Resolves to the revision of the put. */
+  async put(key: string, value: string): Promise<bigint> {
+    const request = { key: bytes(key), value: bytes(value) };
+    return (await this.call<{ header: { revision: bigint } }>("KV/Put", request)).header.revision;
+  }
+
+  /** `count` must be a multiple of 100. */
+  putSmallKeys(prefix: string, count: number, lease = 0n): Promise<void> {
+    const put = (i: number) => ({
+      request_put: { key: bytes(`${prefix}${i}`), value: bytes(long("", 100)), lease },
+    });
+    return this.#repeat(count / 100, (i) =>
+      this.call("KV/Txn", { success: times(100, (j) => put(100 * i + j)) }),
+    );
+  }
+
+  async #repeat(count: number, call: (index: number) => Promise<unknown>): Promise<void> {
+    let next = 0;
+    const worker = async () => {
+      while (next < count) await call(next++);
+    };
+    await Promise.all(times(50, worker));
+  }
+}

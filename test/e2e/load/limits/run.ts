@@ -1,0 +1,100 @@
+/**
+ * `npm run suite -- limits`: calls every method over every protocol with its largest request and response, while another
+ * process measures the server's event-loop delay and RSS.
+ */
+import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { killOnExit } from "../../../framework/exec.ts";
+import { Report } from "../../../framework/report.ts";
+import { ServerProcess } from "../../../framework/server-process.ts";
+import { setUpSuite } from "../../../framework/suite.ts";
+import { printTable } from "../../../framework/table.ts";
+import { type Case, cases } from "./cases.ts";
+import { Fixture, methods } from "./fixture.ts";
+import type { Sample } from "./probe.ts";
+import { type Protocol, protocols } from "./protocols.ts";
+
+const { options, binary, dir } = setUpSuite(
+  "limits",
+  {
+    only: { type: "string" },
+    "delay-ms": { type: "string", default: "50" },
+    "rss-mib": { type: "string", default: "1024" },
+  },
+  `  --only PATTERN  run only the checks whose names match
+  --delay-ms N    maximum latency of a concurrent request, which takes up to three event-loop iterations (50)
+  --rss-mib N     maximum RSS of the server (1024)`,
+);
+
+const mebibyte = 1024 * 1024;
+/** A delay that the request causes occurs in every attempt; one that the host causes does not. */
+const attemptsMax = 3;
+const delayMsMax = Number(options["delay-ms"]);
+const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
+const methodOf = ({ name }: Case) => name.split(" ")[0]!;
+
+await report.check("every method has a case", () => {
+  assert.deepEqual(new Set(cases.map(methodOf)), new Set(methods.keys()));
+});
+
+const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(dir, "audit.log")}`];
+const server = await ServerProcess.ready({ binary, dir, flags });
+const fixture = new Fixture(server.url);
+await fixture.populate();
+console.log(`populated after ${Math.round(performance.now() - server.startedAt)} ms`);
+const probe = fork(join(import.meta.dirname, "probe.ts"), [`${server.pid}`, `${server.clientPort}`]);
+killOnExit(probe);
+
+const rows: string[][] = [];
+for (const testCase of cases) {
+  const cells = new Map<Protocol, string>();
+  for (const protocol of protocols.filter(({ serves }) => serves(methods.get(methodOf(testCase))!))) {
+    const check = async () => {
+      const { delayMs, rssBytes } = await bestAttempt(testCase, protocol);
+      const [ms, mib] = [Math.round(delayMs), Math.round(rssBytes / mebibyte)];
+      cells.set(protocol, `${ms} / ${mib}`);
+      console.log(`  ${ms} ms, ${mib} MiB`);
+      assert.ok(ms <= delayMsMax, `another client waited ${ms} ms`);
+      assert.ok(mib <= Number(options["rss-mib"]), `the server's RSS reached ${mib} MiB`);
+    };
+    await report.check(`${testCase.name} over ${protocol.name}`, check, 300_000);
+  }
+  if (cells.size > 0) rows.push([testCase.name, ...protocols.map((protocol) => cells.get(protocol) ?? "")]);
+}
+printTable(["delay in ms / RSS in MiB", ...protocols.map(({ name }) => name)], rows);
+report.finish();
+process.exit();
+
+/** The lowest delay and the highest RSS of the attempts. */
+async function bestAttempt(testCase: Case, protocol: Protocol): Promise<Sample> {
+  const best = { delayMs: Number.POSITIVE_INFINITY, rssBytes: 0 };
+  for (let attempt = 0; attempt < attemptsMax && best.delayMs > delayMsMax; attempt++) {
+    const { delayMs, rssBytes } = await measure(testCase, protocol);
+    best.delayMs = Math.min(best.delayMs, delayMs);
+    best.rssBytes = Math.max(best.rssBytes, rssBytes);
+  }
+  return best;
+}
+
+async function measure(testCase: Case, protocol: Protocol): Promise<Sample> {
+  const { bytesMin = 1, error, isEndless } = testCase;
+  const request = (await testCase.request?.(fixture)) ?? {};
+  const method = methods.get(methodOf(testCase))!;
+  const cancelAfterBytes = isEndless ? bytesMin : Number.POSITIVE_INFINITY;
+  await takeSample();
+  try {
+    const call = protocol.call({ url: server.url, token: fixture.token, method, request, cancelAfterBytes });
+    if (error) await assert.rejects(call, ({ message }: Error) => error.test(message.replaceAll("%20", " ")));
+    else assert.ok((await call) >= bytesMin, `expected ${bytesMin} response bytes, got ${await call}`);
+    return await takeSample();
+  } finally {
+    await testCase.cleanUp?.(fixture);
+  }
+}
+
+async function takeSample(): Promise<Sample> {
+  probe.send("report");
+  return (await once(probe, "message"))[0] as Sample;
+}
