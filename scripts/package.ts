@@ -4,7 +4,7 @@
  * files.
  */
 import { spawnSync } from "node:child_process";
-import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { protoFiles } from "../src/codec/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
@@ -35,13 +35,16 @@ function removeCreateRequire(dir: string): void {
 }
 
 /**
- * Writes the declarations and CommonJS files next to the ES modules. Node's `require` loads the ES modules, so that a
+ * Writes the entry points: ES modules, declarations and CommonJS files. Node's `require` loads the ES modules, so that a
  * process has one copy of each class. The CommonJS client is for loaders that cannot, such as Jest's.
  */
 async function writeEntryPoints(dir: string): Promise<void> {
   // Both kinds of module can import CommonJS declarations.
   writeFileSync(join(types, "package.json"), '{ "type": "commonjs" }\n');
+  mkdirSync(dir);
   for (const name of ["index", "client", "methods"]) {
+    // The bundler names its output after the sources, whose paths must not show in the package's entry points.
+    writeFileSync(join(dir, `${name}.js`), `export * from "../embed/npm/${name}.js";\n`);
     for (const extension of ["d.ts", "d.cts"])
       writeFileSync(
         join(dir, `${name}.${extension}`),

@@ -17,7 +17,6 @@ jobs:
       matrix:
         # `suite` is the name and its options. `apt` lists packages that the runner lacks. `release` builds dist/release first.
         include:
-          - suite: accidents
           - suite: admission
           - suite: backup
           - suite: browser
@@ -51,7 +50,6 @@ jobs:
           - suite: kubernetes
           - suite: leases
           - suite: limits
-          - suite: members
           - suite: memory
           - suite: newcomer
             apt: debootstrap debian-archive-keyring
@@ -63,12 +61,14 @@ jobs:
             apt: fuse3
           - suite: readme
             apt: postgresql
+          - suite: self-healing
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10
           - suite: sim --lost-tails --minutes 10
           - suite: sim --shared-log --minutes 10
           - suite: sim --bugs
-          - suite: specification
+          - suite: soak
+          - suite: tla
           - suite: tooling
             micromamba: true
           - suite: transactions

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "./paths.ts";
 
-const groups = [".", "compat", "e2e", "release", "robustness"];
+const groups = [".", "compat", "e2e", "e2e/docs", "e2e/load", "release", "robustness"];
 
 /** The path of each suite's script, by the suite's name. */
 export const suites: ReadonlyMap<string, string> = new Map(

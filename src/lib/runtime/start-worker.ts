@@ -16,13 +16,16 @@ const isCompiled = /^file:\/\/\/(?:\$bunfs|[A-Z]:\/(?:~|%7E)BUN)\//.test(import.
 /** The npm package contains transpiled .js files. */
 const isBuilt = !isCompiled && import.meta.url.endsWith(".js");
 
+/** In the npm package this module is in chunks/, and in the sources it is in lib/runtime/. */
+const pathToRoot = isCompiled ? "./" : isBuilt ? "../" : "../../";
+
 /**
  * Returns the URL of a source file, given its path in src/. compile.ts makes each worker's file an entry
  * point.
  */
 export function sourceUrl(pathInSrc: string): URL {
   const path = isBuilt ? pathInSrc.replace(/\.ts$/, ".js") : pathInSrc;
-  return new URL(`${isCompiled ? "./" : "../../"}${path}`, import.meta.url);
+  return new URL(`${pathToRoot}${path}`, import.meta.url);
 }
 
 export function startWorker(pathInSrc: string, workerData: unknown): Worker {

@@ -9,6 +9,7 @@ const bunOnly = [
   "test/compat/",
   "test/e2e/chart/",
   "test/e2e/docs/readme/",
+  "test/framework/",
   "test/fuzz/",
   "test/release/console-bundle",
   "test/release/log-fields",
@@ -21,37 +22,32 @@ const bunOnly = [
   "test/sim/shared/shared-simulation",
   "test/sim/simulation",
   "test/sim/trace/",
-  "test/framework/",
   "test/tidy/",
 ];
 
 /** Logic that receives its clock, disk and network as parameters. Deno and Node both use V8, so one of them is enough. */
 const engineOnly = [
-  "src/state/auth/",
-  "src/storage/bbolt/",
+  "src/api/grpc/",
   "src/codec/errors/",
-  "src/storage/etcd-wal/",
-  "src/state/lease/",
-  "src/state/membership/",
-  "src/state/mvcc/",
   "src/raft/",
   "src/replication/raft/",
-  "src/state/requests/",
-  "src/api/grpc/",
   "src/server/",
   "src/state/",
+  "src/storage/bbolt/",
+  "src/storage/etcd-wal/",
   "src/storage/wal/",
   "test/sim/",
 ];
 
 /** Tests in those directories that use sockets, files, threads, SQLite or cryptographic keys. */
 const everywhere = [
-  "src/state/mvcc/model",
-  "src/state/mvcc/watch/watch-model",
   "src/api/grpc/kv/txn-response-limit",
   "src/api/grpc/maintenance/",
   "src/api/grpc/reflection/",
   "src/server/auth/",
+  "src/server/datadir/",
+  "src/state/mvcc/model",
+  "src/state/mvcc/watch/watch-model",
   "src/storage/wal/real-disk",
   "test/robustness/crash/store-ahead",
 ];

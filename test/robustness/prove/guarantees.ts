@@ -40,7 +40,7 @@ export const guarantees: readonly Guarantee[] = [
   {
     statement: "Members follow the Raft protocol.",
     method: "Traces of simulated clusters are validated against etcd's TLA+ specification.",
-    command: "npm run suite -- specification --traces 300",
+    command: "npm run suite -- tla --traces 300",
     pattern: /^PASS (\d+) of \d+ traces are allowed[\s\S]*^(\d+) injected bugs were rejected/m,
     summary: "$1 traces accepted, $2 injected bugs detected",
   },

@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- members`: runs three self-healing members (`--initial-cluster-state auto`) through data
+ * `npm run suite -- self-healing`: runs three self-healing members (`--initial-cluster-state auto`) through data
  * loss, corruption, joins, leaves and address changes while clients write and watch. The checks are those of
  * the faults suite (../faults/DESIGN.md).
  */
@@ -14,7 +14,7 @@ import { printReport } from "../faults/print-report.ts";
 import { MembershipChurn, type Step, steps } from "./membership-churn.ts";
 
 const { options, binary, dir } = setUpSuite(
-  "members",
+  "self-healing",
   {
     only: { type: "string", default: steps.join() },
     rounds: { type: "string", default: "40" },

@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- accidents`: injects a series of failures into three hosts with TLS, authentication and
+ * `npm run suite -- soak`: injects a series of failures into three hosts with TLS, authentication and
  * backups while clients write. The cluster must recover unattended, except from the last failure, in which
  * all keys are deleted.
  */
@@ -17,7 +17,7 @@ import { World } from "./world.ts";
 import { Writers } from "./writers.ts";
 
 const { options, binary, dir } = setUpSuite(
-  "accidents",
+  "soak",
   {
     accidents: { type: "string", default: "20" },
     only: { type: "string" },

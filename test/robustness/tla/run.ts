@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- specification`: validates traces of simulated clusters against etcd's TLA+ specification
+ * `npm run suite -- tla`: validates traces of simulated clusters against etcd's TLA+ specification
  * of Raft. Needs Java, Go and Maven.
  */
 import { writeFileSync } from "node:fs";
@@ -28,7 +28,7 @@ const { values: options } = parseArgs({
   allowNegative: true,
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- specification [options]
+  console.log(`usage: npm run suite -- tla [options]
   --traces N      number of traces to check (100)
   --seed N        seed of the first trace (random)
   --jobs N        number of parallel TLC processes (1); each uses up to 1 GB
@@ -46,7 +46,7 @@ const batchMax = 20;
 /** Maximum trace length: enough for one or two elections, but short enough to be checked in seconds. */
 const linesMax = options.auto ? 400 : 200;
 
-const dir = scratchDir("specification", { keep: options.keep });
+const dir = scratchDir("tla", { keep: options.keep });
 const checkers: TraceChecker[] = [];
 for (let i = 0; i < jobs; i++) checkers.push(await TraceChecker.prepare(join(dir, `checker-${i + 1}`)));
 const startedMs = performance.now();
@@ -144,7 +144,7 @@ function describe(
   writeFileSync(file, events.map((event) => `${JSON.stringify({ tag: "trace", event })}\n`).join(""));
   return `${verdict.reason}
 line ${verdict.line} of ${file}: ${JSON.stringify(events[verdict.line - 1])}
-reproduce: npm run suite -- specification${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
+reproduce: npm run suite -- tla${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
 }
 
 function sorted(counts: ReadonlyMap<string, number>): [string, number][] {

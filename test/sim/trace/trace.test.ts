@@ -1,4 +1,4 @@
-/** Checks that the traces for `npm run suite -- specification` are complete and deterministic. */
+/** Checks that the traces for `npm run suite -- tla` are complete and deterministic. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { InjectedBug } from "../injected-bug.ts";
