@@ -1,6 +1,6 @@
 /** Banned constructs. Each ban has a pattern, a scope and a reason. */
 import { pureDirs } from "./layers.ts";
-import { at, codeOf, inSrc, isGenerated, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
+import { at, codeOf, componentOf, inSrc, isGenerated, isTest, isTypeScript, type Source } from "./sources.ts";
 
 interface Ban {
   readonly pattern: RegExp;
@@ -18,11 +18,11 @@ const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-rep
 const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);
 const pure = (source: Source): boolean =>
-  product(source) && pureDirs.includes(layerDir(source.path) as string);
+  product(source) && pureDirs.includes(componentOf(source.path) as string);
 const productOutsideRuntime = (source: Source): boolean =>
-  product(source) && layerDir(source.path) !== "runtime";
+  product(source) && componentOf(source.path) !== "lib/runtime";
 const outsideRuntime = (source: Source): boolean =>
-  handwritten(source) && layerDir(source.path) !== "runtime";
+  handwritten(source) && componentOf(source.path) !== "lib/runtime";
 
 // The patterns are split so that this file does not match them. /home/nonroot is allowed because it belongs
 // to the base image used in deploy/Dockerfile.

@@ -32,47 +32,59 @@ describe("imports", () => {
 
   it("may target a lower layer", () => {
     const down = {
-      "src/server/a.ts": to("../mvcc/b.ts") + to("../lib/c.ts"),
+      "src/server/a.ts": to("../state/mvcc/b.ts") + to("../lib/c.ts"),
       "src/codec/k.ts": to("../lib/c.ts"),
     };
     assert.deepEqual(layerViolations(repo(down)), []);
   });
-  it("must not target a higher layer", () => {
+  it("must not target a higher layer in the same directory", () => {
+    assertOneProblem(layerViolations(repo({ "src/state/mvcc/a.ts": to("../b.ts") })), /higher layer/);
+    assertOneProblem(layerViolations(repo({ "src/lib/a.ts": to("./runtime/b.ts") })), /higher layer/);
+  });
+  it("must not target a higher directory", () => {
+    assertOneProblem(
+      layerViolations(repo({ "src/lib/runtime/a.ts": to("../../codec/b.ts") })),
+      /higher directory/,
+    );
+    assertOneProblem(
+      layerViolations(repo({ "src/storage/wal/a.test.ts": to("../../raft/b.ts") })),
+      /higher directory/,
+    );
     assertOneProblem(
       layerViolations(repo({ "src/raft/a.ts": `\n${to("../server/b.ts")}` })),
-      /src\/raft\/a\.ts:2: .*higher layer/,
+      /src\/raft\/a\.ts:2: .*higher directory/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })),
-      /higher layer/,
+      layerViolations(repo({ "src/raft/a.ts": `export * from "../state/mvcc/b.ts";` })),
+      /higher directory/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../mvcc/b.ts";` })),
-      /higher layer/,
+      layerViolations(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../state/mvcc/b.ts";` })),
+      /higher directory/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })),
-      /higher layer/,
+      layerViolations(repo({ "src/raft/a.ts": `const x = await import("../api/grpc/b.ts");` })),
+      /higher directory/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/storage/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })),
-      /higher layer/,
+      layerViolations(repo({ "src/storage/wal/a.ts": `new URL("../../api/grpc/w.ts", import.meta.url)` })),
+      /higher directory/,
     );
   });
   it("must not target the same layer, except from a test", () => {
-    assertOneProblem(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /same layer/);
-    assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
+    assertOneProblem(layerViolations(repo({ "src/raft/a.ts": to("../storage/wal/b.ts") })), /same layer/);
+    assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../storage/wal/b.ts") })), []);
   });
-  it("of raft, wal and utl must come from their listed users", () => {
+  it("of raft, wal and etcdutl must come from their listed users", () => {
     assertOneProblem(
-      layerViolations(repo({ "src/embed/a.ts": to("../wal/b.ts") })),
+      layerViolations(repo({ "src/embed/a.ts": to("../storage/wal/b.ts") })),
       /wal may be imported only/,
     );
     assertOneProblem(
-      layerViolations(repo({ "src/embed/a.ts": to("../utl/b.ts") })),
+      layerViolations(repo({ "src/cmd/a.ts": to("./etcdutl/b.ts") })),
       /utl may be imported only/,
     );
-    assert.deepEqual(layerViolations(repo({ "src/server/datadir/a.ts": to("../wal/b.ts") })), []);
+    assert.deepEqual(layerViolations(repo({ "src/server/datadir/a.ts": to("../../storage/wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
     assertOneProblem(
@@ -87,7 +99,10 @@ describe("imports", () => {
       /directory odd is not in the layer table/,
     ));
   it("in comments are ignored", () => {
-    assert.deepEqual(layerViolations(repo({ "src/raft/a.ts": `// import { x } from "../rpc/b.ts";` })), []);
+    assert.deepEqual(
+      layerViolations(repo({ "src/raft/a.ts": `// import { x } from "../api/grpc/b.ts";` })),
+      [],
+    );
   });
   it("end in .ts", () =>
     assertOneProblem(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /has no file extension/));

@@ -1,6 +1,6 @@
 /** Checks the import graph of src/ against the layer table. Each check returns a list of problems. */
-import { importersOf, layers, sideways } from "./layers.ts";
-import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
+import { directories, importersOf, layers, sideways } from "./layers.ts";
+import { at, codeOf, componentOf, inSrc, isTest, isTypeScript, type Source } from "./sources.ts";
 
 export interface Import {
   readonly from: Source;
@@ -53,12 +53,13 @@ function resolve(from: string, specifier: string): string | undefined {
 }
 
 const rankOf = (dir: string): number => layers.findIndex((line) => line.includes(dir));
+const positionOf = (component: string): number => directories.indexOf(component.split("/")[0] as string);
 
 /** Reports imports from the same or a higher layer, and directories missing from the layer table. */
 export function layerViolations(sources: readonly Source[]): string[] {
   const problems: string[] = [];
   for (const source of sources.filter((s) => inSrc(s) && isTypeScript(s))) {
-    const from = layerDir(source.path) as string;
+    const from = componentOf(source.path) as string;
     if (rankOf(from) < 0) problems.push(`${source.path}: directory ${from} is not in the layer table`);
     for (const found of importsOf(source)) {
       const reason = layerViolation(source, from, found);
@@ -70,13 +71,14 @@ export function layerViolations(sources: readonly Source[]): string[] {
 
 function layerViolation(source: Source, from: string, found: Import): string | undefined {
   if (found.target === undefined) return undefined;
-  const to = layerDir(found.target);
+  const to = componentOf(found.target);
   if (to === undefined) {
     // Tests may import shared test code, but product code must not import from outside src/.
     const allowed = isTest(source) || found.target.endsWith(".json");
     return allowed ? undefined : `src/ must not import ${found.specifier}`;
   }
   if (to === from) return undefined;
+  if (positionOf(from) > positionOf(to)) return `${from} must not import ${to}: it is in a higher directory`;
   if (rankOf(from) < rankOf(to)) {
     const importers = importersOf[to];
     if (!importers || isTest(source) || importers.some((path) => source.path.startsWith(path)))

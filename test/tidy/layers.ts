@@ -1,51 +1,73 @@
-/**
- * The layering of src/: a directory may import only from lower layers, not from its own. docs/internals/architecture.md
- * shows and explains the same table, and a test compares the two.
- */
+/** The import rules of src/. docs/internals/architecture.md explains them. */
 
-/** Highest layer first. */
+/**
+ * The directories in src/. Each may import only from those after it, and that includes its tests. A test compares this
+ * list with the file system and with docs/internals/architecture.md.
+ */
+export const directories: readonly string[] = [
+  "cmd",
+  "embed",
+  "console",
+  "api",
+  "client",
+  "backup",
+  "server",
+  "replication",
+  "state",
+  "raft",
+  "storage",
+  "config",
+  "transport",
+  "codec",
+  "lib",
+];
+
+/**
+ * The finer rule, highest layer first: a component may import only from lower layers, not from its own. A file belongs
+ * to the component with the longest matching path.
+ */
 export const layers: readonly (readonly string[])[] = [
-  ["library", "cmd"],
-  ["embed"],
-  ["ctl", "utl", "proxy", "console"],
-  ["http"],
-  ["rpc"],
-  ["client", "peers", "backup"],
-  ["server", "datadir"],
+  ["cmd", "embed/npm"],
+  ["cmd/etcdctl", "cmd/etcdutl", "cmd/proxy", "embed"],
+  ["cmd/flags", "console"],
+  ["api/http"],
+  ["api/grpc"],
+  ["api/peer", "client", "backup"],
+  ["server", "server/datadir"],
   ["replication"],
   ["state"],
-  ["metrics"],
-  ["requests"],
-  ["mvcc", "lease", "auth", "membership"],
-  ["raft", "wal", "backend", "bbolt", "etcd-wal"],
+  ["state/metrics"],
+  ["state/requests"],
+  ["state/mvcc", "state/lease", "state/auth", "state/membership"],
+  ["raft", "storage/wal", "storage/backend", "storage/bbolt", "storage/etcd-wal"],
   ["config", "transport"],
-  ["runtime"],
-  ["errors", "gen", "lib", "codec"],
+  ["lib/runtime"],
+  ["codec", "codec/errors", "codec/gen", "lib"],
 ];
 
 /** Permitted imports within a layer, each with its reason. */
 export const sideways: readonly { readonly from: string; readonly to: string; readonly reason: string }[] = [
   { from: "codec", to: "lib", reason: "the branded number types (LeaseId and so on) are in lib/ids.ts" },
-  { from: "codec", to: "gen", reason: "the codec loads the generated descriptors" },
+  { from: "codec", to: "codec/gen", reason: "the codec loads the generated descriptors" },
 ];
 
 const raftUsers = ["src/replication/raft/", "src/api/peer/", "src/server/datadir/", "src/cmd/etcdutl/"];
 
-/** Directories whose code only the listed paths may import, whatever the layers allow. Tests are exempt. */
+/** Components whose code only the listed paths may import, whatever the layers allow. Tests are exempt. */
 export const importersOf: Readonly<Record<string, readonly string[]>> = {
   raft: raftUsers,
-  wal: raftUsers,
-  utl: ["src/cmd/main.ts", "src/cmd/overview.ts"],
+  "storage/wal": raftUsers,
+  "cmd/etcdutl": ["src/cmd/main.ts", "src/cmd/overview.ts"],
 };
 
-/** Directories that use no clock, randomness, files, network or promises. See src/tsconfig.pure.json. */
+/** Components that use no clock, randomness, files, network or promises. See src/tsconfig.pure.json. */
 export const pureDirs: readonly string[] = [
   "raft",
-  "lease",
-  "auth",
-  "membership",
-  "mvcc",
+  "state/lease",
+  "state/auth",
+  "state/membership",
+  "state/mvcc",
   "codec",
-  "errors",
-  "requests",
+  "codec/errors",
+  "state/requests",
 ];

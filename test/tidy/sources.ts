@@ -1,7 +1,8 @@
 /** Loads the repository's files for the tidy tests. */
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { repository } from "../framework/paths.ts";
+import { layers } from "./layers.ts";
 
 export interface Source {
   /** Relative to the repository, with forward slashes. */
@@ -37,14 +38,12 @@ export const inSrc = (source: Source): boolean => source.path.startsWith("src/")
 export const isTest = (source: Source): boolean =>
   /\.test\.ts$|\/(testing|testdata)\//.test(source.path) || source.path.startsWith("test/");
 
-/**
- * Returns the top-level directory of src/ that contains `path`. Files directly in src/ count as `cmd`, which
- * may import everything.
- */
-export function layerDir(path: string): string | undefined {
-  const parts = path.split("/");
-  if (parts[0] !== "src") return undefined;
-  return parts.length === 2 ? "cmd" : parts[1];
+const components = layers.flat().toSorted((a, b) => b.length - a.length);
+
+/** Returns the component of the layer table that contains `path`, or else its directory. Undefined outside src/. */
+export function componentOf(path: string): string | undefined {
+  if (!path.startsWith("src/")) return undefined;
+  return components.find((name) => path.startsWith(`src/${name}/`)) ?? dirname(path).slice("src/".length);
 }
 
 /** Blanks out comments, and also strings unless `keepStrings` is set. Line breaks are preserved. */

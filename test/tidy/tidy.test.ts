@@ -8,7 +8,7 @@ import { suites } from "../framework/suites.ts";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, importsOf, layerViolations, missingExtensions } from "./imports.ts";
-import { layers, pureDirs } from "./layers.ts";
+import { directories, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import { allSources, inSrc, isTest, isTypeScript } from "./sources.ts";
 
@@ -61,29 +61,22 @@ describe("tidy", () => {
   it("keeps the TypeScript sample in docs/clients/http-api.md equal to its type-checked copy", () => {
     const page = readFileSync(join(repository, "docs/clients/http-api.md"), "utf8");
     const copy = readFileSync(join(import.meta.dirname, "browser-example.ts"), "utf8");
-    const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/(.*)\.ts"/, '"etclite/$1"');
+    const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/codec\/(.*)\.ts"/, '"etclite/$1"');
     assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
   });
 
   it("lists the same pure directories in src/tsconfig.pure.json as in the layer table", () => {
     const config = readFileSync(join(repository, "src/tsconfig.pure.json"), "utf8");
     const included = /"include": \[([^\]]*)\]/.exec(config)?.[1] ?? "";
-    const dirs = [...included.matchAll(/"(\w+)"/g)].map((match) => match[1]);
+    const dirs = [...included.matchAll(/"([\w/]+)"/g)].map((match) => match[1]);
     assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 
-  it("shows the enforced layers in docs/internals/architecture.md", () => {
-    const text = readFileSync(join(repository, "docs/internals/architecture.md"), "utf8");
-    const blocks = [...text.matchAll(/```\w*\n([\s\S]*?)```/g)].map((match) => match[1] as string);
-    const block = blocks.find((b) => /^library\b/.test(b.trim()));
-    assert.ok(block, "no code block that starts with library");
-    const drawn = block
-      .trim()
-      .split("\n")
-      .map((line) => line.split(/ {3,}/)[0]?.trim().split(/\s+/).toSorted());
-    assert.deepEqual(
-      drawn,
-      layers.map((line) => line.toSorted()),
-    );
+  it("has the directories that docs/internals/architecture.md shows, in the enforced order", () => {
+    const text = readFileSync(join(repository, "docs", "internals", "architecture.md"), "utf8");
+    const picture = /^```\n(cmd\/[\s\S]*?)```/m.exec(text)?.[1] ?? "";
+    assert.deepEqual(picture.match(/^\w+(?=\/)/gm), directories);
+    const present = sources.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []);
+    assert.deepEqual(new Set(present), new Set(directories));
   });
 });
