@@ -10,7 +10,7 @@ import { noBytes } from "../lib/bytes.ts";
 import { tryDecodeUtf8 } from "../lib/utf8.ts";
 
 /**
- * Malformed protobuf input. `message` is protobuf-go's error text, which `rpc` returns with status Internal.
+ * Malformed protobuf input. `message` is protobuf-go's error text, which `api/grpc` returns with status Internal.
  */
 export class DecodeError extends Error {
   constructor(reason = "proto: cannot parse invalid wire-format data") {

@@ -1,6 +1,6 @@
 /**
  * The error type returned to clients: a gRPC status code and a message. `reasons.ts` lists etcd's errors with
- * their exact messages, and `rpc` converts them to gRPC statuses.
+ * their exact messages, and `api/grpc` converts them to gRPC statuses.
  */
 import type { ErrorReason } from "./reasons.ts";
 

@@ -1,5 +1,5 @@
 /**
- * The interface that `mvcc` provides to `server` and `rpc`. DESIGN.md explains the overlay, memtables and
+ * The interface that `mvcc` provides to `server` and `api/grpc`. DESIGN.md explains the overlay, memtables and
  * watchers.
  *
  * The module uses no clocks, files or promises. Operations that may touch many keys return `Steps` (see
