@@ -4,11 +4,11 @@
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * `Buffer.compare`, which is faster for long arrays. Looked up dynamically so that this file compiles without
- * runtime types.
+ * `Buffer.compare`, which is faster for long arrays. Looked up on use, so that this file compiles without runtime types
+ * and a browser bundle that compares no bytes does not mention `Buffer`.
  */
-const nativeCompare = (globalThis as { Buffer?: { compare(a: Uint8Array, b: Uint8Array): number } }).Buffer
-  ?.compare;
+const nativeCompare = () =>
+  (globalThis as { Buffer?: { compare(a: Uint8Array, b: Uint8Array): number } }).Buffer?.compare;
 
 /**
  * Compares lexicographically. The result is negative if `a` sorts before `b`, zero if they are equal, and
@@ -16,7 +16,8 @@ const nativeCompare = (globalThis as { Buffer?: { compare(a: Uint8Array, b: Uint
  */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
-  if (length > 256 && nativeCompare !== undefined) return nativeCompare(a, b);
+  const compare = length > 256 ? nativeCompare() : undefined;
+  if (compare !== undefined) return compare(a, b);
   for (let i = 0; i < length; i++) {
     const difference = a[i]! - b[i]!;
     if (difference !== 0) return difference;
