@@ -395,7 +395,7 @@ describe("the builds", () => {
       const flags = ["--target=node", `--outdir=${dir}`, `--metafile=${metafile}`];
       await run(bun, ["build", ...flags, "src/embed/npm/client.ts"], { cwd: root });
       const inputs = Object.keys(JSON.parse(readFileSync(metafile, "utf8")).inputs);
-      const shared = /^src.(library.client\.ts|(client|codec|errors|gen|lib|runtime|transport)\b)/;
+      const shared = /^src.(embed.npm.client\.ts|(client|codec|lib|transport)\b)/;
       assert.deepEqual(
         inputs.filter((path) => !shared.test(path) && !path.includes("@bufbuild/protobuf")),
         [],
