@@ -15,7 +15,6 @@ import { confStateFromJson, confStateKey, metaBucket } from "./membership/conf-s
 import { formatId } from "./membership/member.ts";
 import type { CacheLimits } from "./mvcc/overlay/layers.ts";
 import { MvccStore } from "./mvcc/store.ts";
-import type { KeyValueStore } from "./mvcc/types.ts";
 import { Alarms, alarmBucket } from "./requests/alarm/alarms.ts";
 import { detectDowngrade } from "./requests/cluster/detect-downgrade.ts";
 
@@ -61,7 +60,7 @@ export function* openState(backend: Backend, options: OpenStateOptions): Steps<L
  * @throws BootstrapError if the cluster version is newer than this server.
  */
 export function* loadState(
-  store: Pick<KeyValueStore, "readMeta">,
+  store: Pick<MvccStore, "readMeta">,
   into: InMemoryState,
   logger: Logger,
 ): Steps<ConfState | undefined> {

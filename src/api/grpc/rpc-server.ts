@@ -23,13 +23,13 @@ import type { EtcdServerSettings } from "../../server/server-options.ts";
 import type { Gate } from "../../state/cooperative-scheduler.ts";
 import type { Lessor } from "../../state/lease/lessor.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
-import type { KeyValueStore } from "../../state/mvcc/types.ts";
+import type { MvccStore } from "../../state/mvcc/store.ts";
 import type { WatchHub } from "../../state/mvcc/watch/watch-hub.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 
 export interface ClusterSource {
-  readonly store: KeyValueStore;
+  readonly store: MvccStore;
   readonly cluster: Cluster;
   readonly log: Pick<ReplicatedLog, "term" | "leader" | "leaderAgeMs" | "reconfiguration">;
 }

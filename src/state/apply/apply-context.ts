@@ -6,7 +6,7 @@ import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { BackendCorruptError } from "../../storage/backend/errors.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 import type { ApplyState, MembershipState } from "../requests/apply-state.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 
@@ -35,7 +35,7 @@ export interface EntryRejections {
 
 export interface ApplyContext extends ApplyState, MembershipContext {
   /** The current store. Replaced when a snapshot from the leader is installed. */
-  store: KeyValueStore;
+  store: MvccStore;
 
   /** Undefined if corruption is always fatal. */
   readonly rejections?: EntryRejections | undefined;

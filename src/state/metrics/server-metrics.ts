@@ -1,7 +1,7 @@
 /** etcd's server, store, disk and lease metrics, plus a few of etclite's own. */
 import { exponentialBounds, type Histogram, type Labels, type Metrics } from "../../lib/metrics.ts";
 import { etcdVersion } from "../../lib/versions.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 import { OpDurations } from "./op-durations.ts";
 
 const fine = exponentialBounds(0.0001, 2, 20);
@@ -190,7 +190,7 @@ function createRequestDurations(metrics: Metrics) {
 
 /** The server state that gauges are read from. `store` may be replaced between scrapes. */
 export interface GaugeSource {
-  readonly store: KeyValueStore;
+  readonly store: MvccStore;
   readonly memberId: string;
   readonly quotaBackendBytes: number;
   backendSizes(): { totalBytes: number; inUseBytes: number };

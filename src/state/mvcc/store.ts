@@ -1,4 +1,10 @@
-/** The MVCC store. Implements the interface in types.ts with the modules in overlay/, read/ and write/. */
+/**
+ * The MVCC store, built from the modules in overlay/, read/ and write/. DESIGN.md explains the overlay, memtables and
+ * watchers.
+ *
+ * The module uses no clocks, files or promises. Operations that may touch many keys return `Steps` (see
+ * lib/steps.ts); single-key operations are plain calls.
+ */
 
 import { errors } from "../../codec/errors/table.ts";
 import type {
@@ -33,13 +39,11 @@ import { leaseKeys } from "./read/lease-keys.ts";
 import { type Level, type LevelRequest, readLevel } from "./read/level.ts";
 import { metaRowAfter, readMeta } from "./read/meta.ts";
 import { type Meter, rangeRows, readRevision, toKeyValues } from "./read/range.ts";
-import type { RangeBatches } from "./read/range-batches.ts";
-import { rangeInBatches } from "./read/range-batches.ts";
 import { ReadPins } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
-import type { ChangeSlice, KeyValueStore, LeaseLookup, RangeResult, RevisionHash } from "./types.ts";
+import type { ChangeSlice, LeaseLookup, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
@@ -49,7 +53,17 @@ export interface StoreOptions extends CacheLimits {
   readonly leases: LeaseLookup;
 }
 
-export class MvccStore implements KeyValueStore {
+/**
+ * The transactional key-value store. Reads see `revision`; a write is invisible until it commits.
+ *
+ * Callers must follow these rules:
+ * - Apply entries sequentially. Run an `apply…` method that returns Steps to completion before calling the
+ *   next.
+ * - A rejected entry (one that throws an EtcdError) counts as applied.
+ * - Do not call `seal` between the calls for one entry.
+ * - End an abandoned read with `return()`. Otherwise it pins its revision forever (see `oldestReadRevision`).
+ */
+export class MvccStore {
   readonly #layers: Layers;
   readonly #leases: LeaseLookup;
   readonly #pins: ReadPins;
@@ -67,38 +81,57 @@ export class MvccStore implements KeyValueStore {
     this.#keyCount = new KeyCount(this.#layers);
   }
 
+  /** The current revision, which is the one that reads see. */
   get revision(): Revision {
     return this.#layers.revision;
   }
 
+  /** Reads before this revision fail with ErrCompacted. -1 before the first compaction. */
   get compactRevision(): Revision {
     return this.#layers.compactRevision;
   }
 
+  /** The number of live keys at `revision`. Undefined if `countKeys` must run first. */
   get keyCount(): number | undefined {
     return this.#keyCount.value;
   }
 
+  /**
+   * Computes `keyCount` if it is unknown.
+   * @throws EtcdError ErrCompacted if a compaction expired the read.
+   */
   countKeys(): Steps<void> {
     return this.#keyCount.count(this.#pins);
   }
 
+  /** A transaction is paused between two steps. `seal` must wait until it finishes. */
   get writeInProgress(): boolean {
     return this.#layers.writing;
   }
 
+  /**
+   * Bytes held by both overlay memtables. Above the limit, the server stops proposing until a flush
+   * completes. Never 0 while there is something to seal, even if that is only an applied index or a compact
+   * revision.
+   */
   get overlayBytes(): number {
     const { active, sealed, appliedIndex } = this.#layers;
     const unsealed = appliedIndex === this.#sealedIndex ? 0 : 1;
     return active.bytes + (sealed?.bytes ?? 0) + unsealed;
   }
 
+  /** The combined position of overlay and backend. */
   get position(): BackendPosition {
     const { revision, appliedIndex, appliedTerm, compactRevision, backend } = this.#layers;
     const { compactedRevision } = backend.position;
     return { revision, appliedIndex, appliedTerm, compactRevision, compactedRevision };
   }
 
+  /**
+   * The oldest revision that a read, a watcher or the overlay currently needs from the backend. The backend
+   * must not be physically compacted beyond it. With no reads in progress, it is the last revision of the
+   * last dropped memtable.
+   */
   get oldestReadRevision(): Revision {
     const { baseRevision } = this.#layers;
     const { oldest } = this.#pins;
@@ -110,19 +143,29 @@ export class MvccStore implements KeyValueStore {
     return this.#pins;
   }
 
+  /** Unpins reads below revision `before`. Each fails with ErrCompacted if it still needs a compacted revision. */
   expireReads(before: Revision): void {
     this.#pins.expire(before);
   }
 
+  /**
+   * Like `expireReads`, but only for streamed reads and for reads that have not advanced since the previous
+   * call.
+   */
   expireSlowReads(before: Revision): void {
     this.#pins.expireSlow(before);
   }
 
+  /** The fast path for most gets: a Range for one key with no revision, filters or sorting. */
   get(key: Uint8Array): KeyValue | undefined {
     const version = this.#layers.latest(toBinaryKey(key));
     return version === undefined || version.version === 0 ? undefined : toKeyValue(version, key);
   }
 
+  /**
+   * Returns a key's state at `revision`. Undefined if the key was not live then, or if that revision is
+   * compacted or in the future. `next` saves the search: a version of the key at `revision + 1`, from `changes`.
+   */
   keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined {
     const layers = this.#layers;
     if (revision < layers.compactRevision || revision > layers.revision) return undefined;
@@ -143,15 +186,20 @@ export class MvccStore implements KeyValueStore {
     return { ...(yield* this.#pins.read({ revision, isStreamed }, start)), revision: current };
   }
 
+  /**
+   * Evaluates a complete Range. Safe against writes and compactions between its steps.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   *range(request: RangeRequest): Steps<RangeResult> {
     const { rows, ...totals } = yield* this.#read(request.revision, (view) => rangeRows(view, request));
     return { kvs: yield* toKeyValues(request, rows), ...totals };
   }
 
-  rangeBatches(request: RangeRequest, rows: number, bytes: number, meter?: Meter): RangeBatches {
-    return this.#read(request.revision, (view) => rangeInBatches(view, request, { rows, bytes }, meter));
-  }
-
+  /**
+   * Yields the rows of a range in RangeResponse wire format, in batches of at most `rows` rows or about `bytes`
+   * bytes, or undefined for a pause. `meter` receives the size of rows that must be buffered. The rows of large
+   * ranges are cached (see `evictUnusedRows`).
+   */
   encodedRange(
     request: RangeRequest,
     rows: number,
@@ -173,18 +221,29 @@ export class MvccStore implements KeyValueStore {
     this.#layers.dropCaches();
   }
 
+  /** Evicts the cached rows that were not read since the last call. Returns true if the row cache is now empty. */
   evictUnusedRows(): boolean {
     return this.#layers.rows.evictUnused();
   }
 
+  /**
+   * Lists one level of the tree that a separator defines over the keys, at `revision` (0 or less: the
+   * latest).
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   listLevel(request: LevelRequest, revision: number): Steps<Level & { readonly revision: Revision }> {
     return this.#read(revision, (view) => readLevel(view, request));
   }
 
+  /** Finds keys that contain a substring. */
   findKeys(request: FindRequest): Steps<FoundKeys & { readonly revision: Revision }> {
     return this.#read(0, (view) => findKeys(view, request));
   }
 
+  /**
+   * Runs a read-only transaction, which needs no log entry and creates no revision. It sees one revision
+   * throughout, even if writes are applied between its steps. `meter` receives the size of its rows in bytes.
+   */
   readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse> {
     return this.#evaluateTxn(request, meter, (view, plan, reads, compacted) => {
       checkPlan(view, compacted, this.#leases, plan);
@@ -192,6 +251,10 @@ export class MvccStore implements KeyValueStore {
     });
   }
 
+  /**
+   * Estimates the response that a transaction would have now, and writes nothing.
+   * @throws EtcdError ResourceExhausted above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
+   */
   checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void> {
     return this.#evaluateTxn(request, meter, (view, plan, reads) => reads.estimate(view, opsOf(plan)));
   }
@@ -210,19 +273,31 @@ export class MvccStore implements KeyValueStore {
     });
   }
 
+  /**
+   * Returns the changes after revision `after`, up to about `limitRows` rows or `limitBytes` bytes of values,
+   * but at least one revision.
+   */
   changes(after: Revision, limitRows: number, limitBytes: number): Steps<ChangeSlice> {
     return changesAfter(this.#layers, after, { rows: limitRows, bytes: limitBytes });
   }
 
+  /**
+   * etcd's HashKV: hashes all versions up to `revision` (0 or less: the latest) that compaction would retain.
+   * If `compacted` is given, it replaces the compact revision. That reproduces the hash that etcd records for
+   * a compaction, which it computes relative to the previous compaction before it removes any version.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   hashByRevision(revision: number, compacted?: Revision): DiskSteps<RevisionHash> {
     if (compacted === undefined) return this.#hashes.hash(revision);
     return hashByRevision(this.#layers, this.#pins, revision, compacted);
   }
 
+  /** Hashes all retained versions and the rows of the given buckets. */
   *hash(buckets: readonly string[]): DiskSteps<number> {
     return yield* hashAll(this.#layers, this.#hashes.hash(this.revision), buckets);
   }
 
+  /** Applies one request as one revision. `index` and `term` are those of its log entry. */
   applyPut(request: PutRequest, index: RaftIndex, term: Term): PutResponse {
     const layers = this.#layers;
     layers.begin(index);
@@ -242,6 +317,11 @@ export class MvccStore implements KeyValueStore {
     return this.#write(index, term, () => writeDeleteRange(this.#layers, request));
   }
 
+  /**
+   * Applies a transaction. With `skipRanges` (InternalRaftRequest's skip_range_execution), ranges return no
+   * rows and puts and deletes return no previous values, because only the member that responds to the client
+   * needs them.
+   */
   applyTxn(request: TxnRequest, index: RaftIndex, term: Term, skipRanges = false): Steps<TxnResponse> {
     return this.#write(index, term, () => this.#writeTxn(request, skipRanges));
   }
@@ -255,6 +335,10 @@ export class MvccStore implements KeyValueStore {
     return { ...response, revision: layers.writeRevision };
   }
 
+  /**
+   * Deletes the keys attached to a lease in one revision, and returns them as binary strings. Creates no
+   * revision if there are no keys.
+   */
   applyLeaseRevoke(lease: LeaseId, index: RaftIndex, term: Term): Steps<readonly string[]> {
     return this.#write(index, term, () => this.#removeLeaseKeys(lease));
   }
@@ -292,6 +376,10 @@ export class MvccStore implements KeyValueStore {
     }
   }
 
+  /**
+   * Sets the compact revision. The backend performs the physical compaction.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   applyCompaction(revision: Revision, index: RaftIndex, term: Term): void {
     const layers = this.#layers;
     this.applyNothing(index, term);
@@ -300,21 +388,25 @@ export class MvccStore implements KeyValueStore {
     layers.compactRevision = revision;
   }
 
+  /** Raises the revision to `revision`, which must be higher, and compacts there. No key changes. */
   applyRevisionJump(revision: Revision, index: RaftIndex, term: Term): void {
     this.#layers.revision = revision;
     this.applyCompaction(revision, index, term);
   }
 
+  /** Writes other modules' metadata rows. They go into the same memtable as the keys of the same entry. */
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void {
     this.applyNothing(index, term);
     for (const change of changes) this.#layers.active.setMeta(change);
   }
 
+  /** Advances the applied index for an entry that has no effect on the store. */
   applyNothing(index: RaftIndex, term: Term): void {
     this.#layers.begin(index);
     this.#layers.commit(index, term);
   }
 
+  /** Returns the keys attached to a lease, in key order. */
   *keysOfLease(lease: LeaseId): Steps<Uint8Array[]> {
     const layers = this.#layers;
     const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
@@ -343,6 +435,11 @@ export class MvccStore implements KeyValueStore {
     this.#layers.active.setMeta(change);
   }
 
+  /**
+   * Seals the active memtable and returns it for writing to the backend; call `dropSealed` after that
+   * write. Returns undefined if nothing was applied since the last seal, if another memtable is still being
+   * written, or if a transaction is in progress (`writeInProgress`; retry when it has finished).
+   */
   seal(): SealedMemtable | undefined {
     const layers = this.#layers;
     const { appliedIndex, appliedTerm, revision, compactRevision } = layers;

@@ -6,11 +6,11 @@ import type { AuthState } from "../auth/auth-state.ts";
 import type { TokenGrant } from "../auth/caller.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Cluster } from "../membership/cluster.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 import type { Alarms } from "./alarm/alarms.ts";
 
 export interface ApplyState extends MembershipState {
-  readonly store: KeyValueStore;
+  readonly store: MvccStore;
   readonly lessor: Lessor;
   readonly alarms: Alarms;
   readonly auth: {
@@ -45,7 +45,7 @@ export interface ApplyState extends MembershipState {
 
 /** The membership subset of `ApplyState`. */
 export interface MembershipState {
-  readonly store: Pick<KeyValueStore, "applyMeta" | "applyNothing">;
+  readonly store: Pick<MvccStore, "applyMeta" | "applyNothing">;
   readonly cluster: Cluster;
   readonly logger: Logger;
   /** Called when a member is added, updated or removed, or when the cluster version changes. */

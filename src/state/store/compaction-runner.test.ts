@@ -5,9 +5,9 @@ import { type DiskSteps, finish } from "../../lib/steps.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 import { storeFixture } from "../mvcc/testing/fixture.ts";
 import { rangeRequest } from "../mvcc/testing/requests.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
 import { CompactionRunner } from "./compaction-runner.ts";
 
 /** Starts a compaction at revision 10 while a read needs revision 5. */
@@ -28,7 +28,7 @@ function setUp() {
   };
   const runner = new CompactionRunner({
     backend: { position, compact, sizes: () => ({ totalBytes: 0 }) } as unknown as Backend,
-    store: store as unknown as KeyValueStore,
+    store: store as unknown as MvccStore,
     clock,
     logger: silentLogger,
     releaseHolds: () => {},

@@ -12,7 +12,7 @@ import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Backend, CompactionPace, Retry } from "../../storage/backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../storage/backend/errors.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 
 /**
  * How long a read at a compacted revision may continue before it fails with `compacted`. etcd never fails
@@ -32,7 +32,7 @@ export interface CompactionPaceSettings {
 
 export interface CompactionRunnerOptions {
   readonly backend: Backend;
-  readonly store: KeyValueStore;
+  readonly store: MvccStore;
   readonly clock: Clock;
   readonly logger: Logger;
   /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined disables throttling. */

@@ -10,7 +10,7 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Backend, Retry, SealedMemtable } from "../../storage/backend/backend.ts";
 import { isStoreFull } from "../../storage/backend/errors.ts";
-import type { KeyValueStore } from "../mvcc/types.ts";
+import type { MvccStore } from "../mvcc/store.ts";
 import { WritePace } from "./write-pace.ts";
 
 export interface StoreWriterLimits {
@@ -28,7 +28,7 @@ export interface StoreWriterLimits {
 }
 
 export interface StoreWriterOptions {
-  readonly store: KeyValueStore;
+  readonly store: MvccStore;
   readonly backend: Backend;
   readonly clock: Clock;
   readonly limits: StoreWriterLimits;

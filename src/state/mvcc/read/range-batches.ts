@@ -4,7 +4,6 @@
  */
 import type { KeyValue, RangeRequest } from "../../../codec/kv.ts";
 import { SortOrder } from "../../../codec/kv.ts";
-import type { Revision } from "../../../lib/ids.ts";
 import {
   Collector,
   expectedRows,
@@ -30,7 +29,6 @@ export interface RangeTotals {
 
 /** Yields a batch, or undefined for a pause. Returns the totals. */
 export type Batches = Generator<KeyValue[] | undefined, RangeTotals, undefined>;
-export type RangeBatches = Generator<KeyValue[] | undefined, RangeTotals & { revision: Revision }, undefined>;
 
 /** Approximate size of a key-value pair in a message, excluding key and value. */
 const kvOverheadBytes = 32;

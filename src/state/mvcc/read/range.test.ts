@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { KeyValue, RangeRequest } from "../../../codec/kv.ts";
 import { SortOrder, SortTarget } from "../../../codec/kv.ts";
+import { fromBinary } from "../../../codec/messages.ts";
 import { finish } from "../../../lib/steps.ts";
 import { keysOf, storeFixture } from "../testing/fixture.ts";
 import { leaseId, rangeRequest, text } from "../testing/requests.ts";
@@ -153,13 +154,19 @@ describe("many rows", () => {
 
   it("are batched within the row limit", () => {
     const { store } = many();
-    const batches = store.rangeBatches(rangeRequest("k", "l", { limit: 1001 }), 100, 1_000_000);
+    const batches = store.encodedRange(
+      rangeRequest("k", "l", { limit: 1001, keysOnly: true }),
+      100,
+      1_000_000,
+    );
     const sizes: number[] = [];
     let step = batches.next();
     let expected = 0;
     for (; !step.done; step = batches.next()) {
-      for (const kv of step.value ?? []) assert.equal(keyNumber(kv), expected++);
-      if (step.value) sizes.push(step.value.length);
+      if (step.value === undefined) continue;
+      const { kvs } = fromBinary("RangeResponse", step.value.bytes);
+      for (const kv of kvs) assert.equal(keyNumber(kv), expected++);
+      sizes.push(kvs.length);
     }
     assert.deepEqual(sizes, [...Array.from({ length: 10 }, () => 100), 1]);
     assert.deepEqual(step.value, { count, more: true, revision: store.revision });
@@ -167,11 +174,11 @@ describe("many rows", () => {
 
   it("are batched within the byte limit", () => {
     const { store } = many();
-    const batches = store.rangeBatches(rangeRequest("k", "l"), 1000, 500);
+    const batches = store.encodedRange(rangeRequest("k", "l", { sortOrder: SortOrder.descend }), 1000, 500);
     let rows = 0;
     for (const batch of batches) {
-      rows += batch?.length ?? 0;
-      assert.ok((batch?.length ?? 0) <= 12);
+      rows += batch?.rows ?? 0;
+      assert.ok((batch?.rows ?? 0) <= 12);
     }
     assert.equal(rows, count);
   });
@@ -186,6 +193,6 @@ describe("many rows", () => {
   });
 });
 
-function keyNumber(kv: KeyValue): number {
+function keyNumber(kv: Pick<KeyValue, "key">): number {
   return Number(text(kv.key).slice(1));
 }

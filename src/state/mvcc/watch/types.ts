@@ -1,15 +1,11 @@
 /** The interfaces that the watch hub needs from the store below it and the connection above it. */
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Revision } from "../../../lib/ids.ts";
-import type { ReadPins } from "../read/read-pins.ts";
-import type { KeyValueStore } from "../types.ts";
+import type { MvccStore } from "../store.ts";
 import type { EventBatch } from "./event-batch.ts";
 
 /** The part of the store that watchers read. */
-export interface WatchSource
-  extends Pick<KeyValueStore, "revision" | "compactRevision" | "changes" | "keyValueAt"> {
-  readonly pins: ReadPins;
-}
+export type WatchSource = Pick<MvccStore, "revision" | "compactRevision" | "changes" | "keyValueAt" | "pins">;
 
 /** The watch ID of a response that applies to all watchers of its stream, or to none. */
 export const noWatchId = -1n;

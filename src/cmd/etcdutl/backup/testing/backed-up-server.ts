@@ -16,7 +16,7 @@ import { decodeRangeRequest } from "../../../../codec/range.ts";
 import { finish } from "../../../../lib/steps.ts";
 import { authBuckets } from "../../../../state/auth/auth-state.ts";
 import { leaseBucket } from "../../../../state/lease/lessor.ts";
-import type { KeyValueStore } from "../../../../state/mvcc/types.ts";
+import type { MvccStore } from "../../../../state/mvcc/store.ts";
 import { alarmBucket } from "../../../../state/requests/alarm/alarms.ts";
 import type { ProposedRequest, RequestKind } from "../../../../state/requests/request-kind.ts";
 import { restOf } from "../../../../state/snapshot/testing/snapshot-file.ts";
@@ -48,7 +48,7 @@ export interface State {
   readonly rows: string;
 }
 
-export function stateOf(store: Pick<KeyValueStore, "readMeta" | "hashByRevision" | "range">): State {
+export function stateOf(store: Pick<MvccStore, "readMeta" | "hashByRevision" | "range">): State {
   const { hash, hashRevision, compactRevision } = finish(store.hashByRevision(0));
   const buckets = [authBuckets.auth, authBuckets.users, authBuckets.roles, alarmBucket, leaseBucket];
   const rows = buckets.flatMap((bucket) =>
