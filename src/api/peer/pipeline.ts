@@ -4,40 +4,20 @@
  */
 import { encodeMessage } from "../../codec/raft-message.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
-import type { Clock } from "../../lib/clock.ts";
-import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../state/membership/member.ts";
-import type { HttpClient } from "../../transport/http1/client.ts";
-import { identityHeaders, type LocalIdentity } from "./cluster-headers.ts";
-import type { PeerLimits } from "./limits.ts";
-import type { PeerSeries } from "./peer-metrics.ts";
-import type { PeerStatus } from "./peer-status.ts";
+import { identityHeaders } from "./cluster-headers.ts";
+import type { PeerContext } from "./peer-context.ts";
 import { checkPostResponse, LocalRemovedError } from "./post-response.ts";
 import { PeerSendQueue } from "./streams/send-queue.ts";
-import type { UrlPicker } from "./url-picker.ts";
 
 export const pipelinePath = "/raft";
 
 /** 128 kbit/s. The progress of a POST is not observable, so its timeout allows for sending the body at this rate. */
 const slowestBytesPerMs = 16;
 
-export interface PipelineOptions {
-  readonly local: LocalIdentity;
-  readonly peerId: MemberId;
-  readonly picker: UrlPicker;
-  readonly status: PeerStatus;
-  readonly series: PeerSeries;
-  readonly client: HttpClient;
-  readonly limits: PeerLimits;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly onLost: () => void;
-  readonly onLocalRemoved: () => void;
-}
-
 export class Pipeline {
-  readonly #options: PipelineOptions;
+  readonly #options: PeerContext;
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
   readonly #queue: Message[] = [];
@@ -48,7 +28,7 @@ export class Pipeline {
   #isPostingAppend = false;
   #posts = 0;
 
-  constructor(options: PipelineOptions) {
+  constructor(options: PeerContext) {
     this.#options = options;
     this.#proposals = new PeerSendQueue(options.limits);
     this.#appends = new PeerSendQueue(options.limits);

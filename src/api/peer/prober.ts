@@ -1,12 +1,8 @@
 /** Measures the round-trip time and the clock offset to one peer. */
-import type { Clock, Timer } from "../../lib/clock.ts";
-import type { MemberId } from "../../lib/ids.ts";
+import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../state/membership/member.ts";
-import type { HttpClient } from "../../transport/http1/client.ts";
-import type { PeerLimits } from "./limits.ts";
-import type { PeerSeries } from "./peer-metrics.ts";
-import type { UrlPicker } from "./url-picker.ts";
+import type { PeerContext } from "./peer-context.ts";
 
 export const probingPath = "/raft/probing";
 /** etcd's name for the Raft message connections in its log. */
@@ -17,15 +13,7 @@ const driftMaxMs = 1_000;
 /** Weight of the latest sample in the moving average. */
 const sampleWeight = 0.125;
 
-export interface ProberOptions {
-  readonly peerId: MemberId;
-  readonly picker: UrlPicker;
-  readonly series: PeerSeries;
-  readonly client: HttpClient;
-  readonly limits: PeerLimits;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+export type ProberOptions = Omit<PeerContext, "local" | "status" | "onLost" | "onLocalRemoved">;
 
 export class Prober {
   readonly #options: ProberOptions;

@@ -1,26 +1,18 @@
 /** The requests of a member that has not joined its cluster yet. */
-import type { Clock } from "../../../lib/clock.ts";
 import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { HostNames } from "../../../lib/host-names.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { AutoClient } from "../../../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../../../replication/raft/join-cluster.ts";
-import { HttpClient } from "../../../transport/http1/client.ts";
-import type { Redirect, TlsSource } from "../../../transport/http1/dial.ts";
+import { HttpClient, type HttpClientOptions } from "../../../transport/http1/client.ts";
 import { defaultHttp1Limits } from "../../../transport/http1/limits.ts";
 import { fetchCluster, type RequestOptions } from "./cluster.ts";
 import { fetchStatus, requestJoin } from "./join.ts";
 import { fetchVersions } from "./versions.ts";
 
-export interface ClusterFinderOptions {
-  readonly clock: Clock;
+export interface ClusterFinderOptions extends Omit<HttpClientOptions, "limits"> {
   readonly logger: Logger;
   readonly names: HostNames;
-  readonly dialTimeoutMs: number;
-  readonly tls?: TlsSource | undefined;
-  /** Source address for outgoing connections; chosen by the OS if unset. */
-  readonly localAddress?: string | undefined;
-  readonly redirect?: Redirect | undefined;
 }
 
 /**

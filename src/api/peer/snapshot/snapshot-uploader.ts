@@ -3,22 +3,16 @@
  * carries the file's SHA-256, which etclite verifies and etcd ignores.
  */
 import { createHash } from "node:crypto";
-import type { Clock } from "../../../lib/clock.ts";
 import type { EtcdUrl } from "../../../lib/etcd-url.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
-import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { iterateYielding } from "../../../lib/yielding-queue.ts";
 import type { OutgoingSnapshot } from "../../../replication/raft/options.ts";
 import { formatId } from "../../../state/membership/member.ts";
-import type { HttpClient } from "../../../transport/http1/client.ts";
-import { identityHeaders, type LocalIdentity } from "../cluster-headers.ts";
+import { identityHeaders } from "../cluster-headers.ts";
 import { MessageEncoder } from "../frames/message-frames.ts";
-import type { PeerLimits } from "../limits.ts";
-import type { PeerSeries } from "../peer-metrics.ts";
-import type { PeerStatus } from "../peer-status.ts";
+import type { PeerContext } from "../peer-context.ts";
 import { checkPostResponse, LocalRemovedError } from "../post-response.ts";
-import type { UrlPicker } from "../url-picker.ts";
 
 export const snapshotPath = "/raft/snapshot";
 /** The trailer with the SHA-256 of all bytes after the message, in hexadecimal. */
@@ -28,26 +22,12 @@ export const storeBytesHeader = "X-Etclite-Store-Bytes";
 /** Time for the peer to reject the snapshot. The data is then sent even without `100 Continue`, which a proxy may drop. */
 const continueTimeoutMs = 10_000;
 
-export interface SnapshotUploaderOptions {
-  readonly local: LocalIdentity;
-  readonly peerId: MemberId;
-  readonly picker: UrlPicker;
-  readonly status: PeerStatus;
-  readonly series: PeerSeries;
-  readonly client: HttpClient;
-  readonly limits: PeerLimits;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly onLost: () => void;
-  readonly onLocalRemoved: () => void;
-}
-
 export class SnapshotUploader {
-  readonly #options: SnapshotUploaderOptions;
+  readonly #options: PeerContext;
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
 
-  constructor(options: SnapshotUploaderOptions) {
+  constructor(options: PeerContext) {
     this.#options = options;
     this.#logger = options.logger;
   }

@@ -1,47 +1,30 @@
 /** Opens a stream from one peer, reads messages from it, and reconnects when it closes. */
 
 import type { Message } from "../../../codec/raftpb/message.ts";
-import type { Clock } from "../../../lib/clock.ts";
-import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { isBefore } from "../../../lib/versions.ts";
 import { formatId } from "../../../state/membership/member.ts";
-import type { HttpClient } from "../../../transport/http1/client.ts";
 import type { ResponseStream } from "../../../transport/http1/response-stream.ts";
 import { IdleTimer } from "../../../transport/timers/idle-timer.ts";
 import {
   clusterIdMismatch,
   identityHeaders,
   incompatibleVersion,
-  type LocalIdentity,
   memberRemoved,
   versionIn,
 } from "../cluster-headers.ts";
 import { AppendDecoder } from "../frames/append-frames.ts";
 import { type FrameDecoder, PeerFrameError } from "../frames/frame.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
-import type { PeerLimits } from "../limits.ts";
-import type { PeerSeries } from "../peer-metrics.ts";
-import type { PeerStatus } from "../peer-status.ts";
-import type { UrlPicker } from "../url-picker.ts";
+import type { PeerContext } from "../peer-context.ts";
 import { type StreamType, streamTypes } from "./stream-type.ts";
 
-export interface StreamReaderOptions {
+export interface StreamReaderOptions extends PeerContext {
   readonly type: StreamType;
-  readonly local: LocalIdentity;
-  readonly peerId: MemberId;
-  readonly picker: UrlPicker;
-  readonly status: PeerStatus;
-  readonly series: PeerSeries;
-  readonly client: HttpClient;
   readonly dialTimeoutMs: number;
-  readonly limits: PeerLimits;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly onMessages: (messages: readonly Message[]) => void;
   /** Called on every read. `isPartial` means that it was part of a large message. */
   readonly onData: (isPartial: boolean) => void;
-  readonly onLocalRemoved: () => void;
 }
 
 /** Older servers use a different stream protocol. */

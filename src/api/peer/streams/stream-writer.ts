@@ -2,7 +2,6 @@
 import { Buffer } from "node:buffer";
 import type { Message } from "../../../codec/raftpb/message.ts";
 import { assert } from "../../../lib/assert.ts";
-import type { Clock } from "../../../lib/clock.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { formatId } from "../../../state/membership/member.ts";
@@ -11,23 +10,14 @@ import { chunkHeadBytes, chunkTailBytes, type OutgoingStream, sealChunk } from "
 import { AppendEncoder } from "../frames/append-frames.ts";
 import { type FrameEncoder, linkHeartbeat } from "../frames/frame.ts";
 import { MessageEncoder } from "../frames/message-frames.ts";
-import type { PeerLimits } from "../limits.ts";
-import type { PeerSeries } from "../peer-metrics.ts";
-import type { PeerStatus } from "../peer-status.ts";
+import type { PeerContext } from "../peer-context.ts";
 import { PeerSendQueue } from "./send-queue.ts";
 import { type StreamType, streamTypes } from "./stream-type.ts";
 
-export interface StreamWriterOptions {
+export interface StreamWriterOptions
+  extends Omit<PeerContext, "local" | "picker" | "client" | "onLocalRemoved"> {
   readonly type: StreamType;
   readonly localId: MemberId;
-  readonly peerId: MemberId;
-  readonly status: PeerStatus;
-  readonly series: PeerSeries;
-  readonly limits: PeerLimits;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Called when queued messages were lost. */
-  readonly onLost: () => void;
 }
 
 /**
