@@ -22,3 +22,13 @@ export const knownErrnoMessage = (cause: unknown): string | undefined =>
 
 /** Like `knownErrnoMessage`, but falls back to the error's own message. */
 export const errnoMessage = (cause: unknown): string => knownErrnoMessage(cause) ?? (cause as Error).message;
+
+/** The messages of Go's dialer, by error code. */
+export const dialErrorTexts: Readonly<Record<string, string>> = {
+  ECONNREFUSED: "connect: connection refused",
+  ECONNRESET: "connect: connection reset by peer",
+  EHOSTUNREACH: "connect: no route to host",
+  ENETUNREACH: "connect: network is unreachable",
+  ETIMEDOUT: "connect: connection timed out",
+  ENOENT: "connect: no such file or directory",
+};

@@ -24,7 +24,6 @@ import { BufferPool, FlushQueue } from "./http2/output.ts";
 import { defaultHeaderTableBytes, ErrorCode, Http2ConnectionError } from "./http2/protocol.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream } from "./http2/stream.ts";
-import { parseListenUrl } from "./listen/listen-url.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
@@ -200,34 +199,15 @@ export class RpcServer implements AdmittingServer {
     return listener!;
   }
 
-  /**
-   * Listens on several URLs. As in etcd, `http` and `https` URLs with the same address share a socket. If any
-   * address cannot be bound, the others are closed again.
-   */
+  /** Listens on several URLs: see `Listener.openAll`. */
   async listenAll(
     urls: readonly string[],
     { tls, reusePort, servesFrom }: ListenSettings = {},
   ): Promise<Listener[]> {
-    const groups = Map.groupBy(urls.map(parseListenUrl), ({ key }) => key);
-    const opened: Listener[] = [];
     const { timers } = this.#environment;
-    try {
-      for (const addresses of groups.values()) {
-        const options = {
-          addresses,
-          tls,
-          reusePort,
-          servesFrom,
-          sink: this.#createSink(),
-          timers,
-          admission: this.#admission,
-        };
-        opened.push(await Listener.open(options));
-      }
-    } catch (cause) {
-      for (const listener of opened) listener.close();
-      throw cause;
-    }
+    const sink = this.#createSink();
+    const options = { tls, reusePort, servesFrom, sink, timers, admission: this.#admission };
+    const opened = await Listener.openAll(urls, options);
     for (const listener of opened) this.#listeners.add(listener);
     return opened;
   }

@@ -11,7 +11,6 @@ import {
   peerConnectionsMaxFor,
 } from "../../transport/admission/admission.ts";
 import type { Peer } from "../../transport/grpc.ts";
-import { parseListenUrl } from "../../transport/listen/listen-url.ts";
 import { Listener } from "../../transport/listen/listener.ts";
 import type { TlsGate } from "../../transport/listen/tls-gate.ts";
 import { CoarseTimers } from "../../transport/timers/coarse-timers.ts";
@@ -69,39 +68,27 @@ export class PeerServer implements AdmittingServer {
     tls?: TlsOptions | TlsGate,
     reusePort?: boolean,
   ): Promise<Listener[]> {
-    const groups = Map.groupBy(urls.map(parseListenUrl), ({ key }) => key);
-    const opened: Listener[] = [];
-    try {
-      for (const addresses of groups.values()) {
-        opened.push(
-          await Listener.open({
-            addresses,
-            tls,
-            alpnProtocols: ["http/1.1"],
-            reusePort,
-            sink: {
-              // Peers use HTTP/1.1, as in etcd.
-              onHttp2: (socket) => socket.destroy(),
-              onHttp1: (socket, peer, first) => this.accept(socket, peer, first),
-              onTlsError: (cause, remoteAddress) => {
-                const fields = { "remote-addr": remoteAddress, error: cause.message };
-                this.#logger.warn("rejected connection on peer endpoint", fields);
-              },
-              onProtocolMismatch: (error, remoteAddress) => {
-                const fields = { "remote-addr": remoteAddress, error };
-                this.#logger.warn("rejected connection on peer endpoint", fields);
-              },
-            },
-            timers: this.#timers,
-            admission: this.#admission,
-            prefaceTimeoutMs: this.#limits.http.headTimeoutMs,
-          }),
-        );
-      }
-    } catch (cause) {
-      for (const listener of opened) listener.close();
-      throw cause;
-    }
+    const opened = await Listener.openAll(urls, {
+      tls,
+      alpnProtocols: ["http/1.1"],
+      reusePort,
+      sink: {
+        // Peers use HTTP/1.1, as in etcd.
+        onHttp2: (socket) => socket.destroy(),
+        onHttp1: (socket, peer, first) => this.accept(socket, peer, first),
+        onTlsError: (cause, remoteAddress) => {
+          const fields = { "remote-addr": remoteAddress, error: cause.message };
+          this.#logger.warn("rejected connection on peer endpoint", fields);
+        },
+        onProtocolMismatch: (error, remoteAddress) => {
+          const fields = { "remote-addr": remoteAddress, error };
+          this.#logger.warn("rejected connection on peer endpoint", fields);
+        },
+      },
+      timers: this.#timers,
+      admission: this.#admission,
+      prefaceTimeoutMs: this.#limits.http.headTimeoutMs,
+    });
     for (const listener of opened) this.#listeners.add(listener);
     return opened;
   }

@@ -1,6 +1,7 @@
 /** Opens the socket for a connection. Errors use the texts of Go's dialer. */
 import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
+import { dialErrorTexts } from "../../lib/errno-message.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { type Endpoint, usesTls } from "../endpoint.ts";
@@ -87,15 +88,6 @@ function waitForSocket<S extends Socket>(
     if (signal?.aborted) onAbort();
   });
 }
-
-const dialErrorTexts: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "connect: connection refused",
-  ECONNRESET: "connect: connection reset by peer",
-  EHOSTUNREACH: "connect: no route to host",
-  ENETUNREACH: "connect: network is unreachable",
-  ETIMEDOUT: "connect: connection timed out",
-  ENOENT: "connect: no such file or directory",
-};
 
 const codeOf = (error: Error): string => (error as { code?: string }).code ?? "";
 

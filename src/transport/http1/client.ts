@@ -2,16 +2,14 @@
  * The HTTP client for requests to peers. Methods reject on transport errors, never because of an HTTP status.
  */
 import { Buffer } from "node:buffer";
-import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import type { HttpHeaders } from "../http.ts";
 import { Http1ClientConnection } from "./client-connection.ts";
 import { aborted, dial, hostPort, type Redirect, type TlsSource } from "./dial.ts";
-import { HttpError, writeHead } from "./head.ts";
+import { writeHead } from "./head.ts";
 import type { Http1Limits } from "./limits.ts";
 import type { ClientRequest, ClientResponse } from "./messages.ts";
-import { openResponse, type ResponseStream } from "./response-stream.ts";
+import { bufferResponse, openResponse, type ResponseStream } from "./response-stream.ts";
 import { type UploadBody, upload } from "./upload.ts";
 
 export interface WaitOptions {
@@ -135,24 +133,7 @@ export class HttpClient {
     options: WaitOptions,
     deadlineMs: number,
   ): Promise<ClientResponse> {
-    const response = new Promise<ClientResponse>((resolve, reject) => {
-      let status = 0;
-      let headers: HttpHeaders = new Map();
-      const parts: Uint8Array[] = [];
-      let bytes = 0;
-      connection.begin(this.#bytesOf(url, request), {
-        head: (head) => {
-          ({ status, headers } = head);
-        },
-        body: (part) => {
-          bytes += part.length;
-          if (bytes > options.maxBodyBytes) connection.destroy(new HttpError("response body too large"));
-          else parts.push(part);
-        },
-        end: () => resolve({ status, headers, body: concatBytes(parts) }),
-        fail: reject,
-      });
-    });
+    const response = bufferResponse(connection, this.#bytesOf(url, request), options.maxBodyBytes);
     const leftMs = deadlineMs - this.#options.clock.monotonicMs();
     return this.#within(response, connection, Math.max(1, leftMs), options.signal);
   }

@@ -2,6 +2,7 @@
 import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
+import { dialErrorTexts } from "../../lib/errno-message.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
 import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
@@ -115,18 +116,9 @@ export function hostPort(url: EtcdUrl): string {
 
 const joined = (host: string, port: number): string => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-const errorTexts: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "connect: connection refused",
-  ECONNRESET: "connect: connection reset by peer",
-  EHOSTUNREACH: "connect: no route to host",
-  ENETUNREACH: "connect: network is unreachable",
-  ETIMEDOUT: "connect: connection timed out",
-  ENOENT: "connect: no such file or directory",
-};
-
 function dialError(url: EtcdUrl, cause: Error): Error {
   if (cause instanceof LookupError) return new Error(`dial tcp: ${cause.message}`, { cause });
-  const text = errorTexts[(cause as { code?: string }).code ?? ""] ?? certificateErrorOf(cause);
+  const text = dialErrorTexts[(cause as { code?: string }).code ?? ""] ?? certificateErrorOf(cause);
   return new Error(`dial ${describeAddress(url)}: ${text ?? cause.message}`, { cause });
 }
 

@@ -1,8 +1,10 @@
-/** A response with an unbounded body: a stream of messages. */
+/** Receives a response, either as an unbounded stream of messages or into a buffer. */
 
+import { concatBytes } from "../../lib/bytes.ts";
 import type { HttpHeaders } from "../http.ts";
 import type { Http1ClientConnection } from "./client-connection.ts";
 import type { ResponseHead } from "./head.ts";
+import type { ClientResponse } from "./messages.ts";
 
 /** Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface StreamConsumer {
@@ -102,6 +104,34 @@ export function openResponse(
       body: (bytes) => stream?.received(bytes),
       end: () => finished("end"),
       fail: finished,
+    });
+  });
+}
+
+/** Sends `request` and buffers the response. `interim` is called for each 1xx response. */
+export function bufferResponse(
+  connection: Http1ClientConnection,
+  request: Uint8Array,
+  maxBytes: number,
+  interim = () => {},
+): Promise<ClientResponse> {
+  return new Promise((resolve, reject) => {
+    let status = 0;
+    let headers: HttpHeaders = new Map();
+    const parts: Uint8Array[] = [];
+    let bytes = 0;
+    connection.begin(request, {
+      interim,
+      head: (received) => {
+        ({ status, headers } = received);
+      },
+      body: (part) => {
+        bytes += part.length;
+        if (bytes > maxBytes) connection.destroy(new Error("response body too large"));
+        else parts.push(part);
+      },
+      end: () => resolve({ status, headers, body: concatBytes(parts) }),
+      fail: reject,
     });
   });
 }

@@ -1,12 +1,11 @@
 /** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
-import { concatBytes } from "../../lib/bytes.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import type { HttpHeaders } from "../http.ts";
 import type { Http1ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
 import type { ClientResponse } from "./messages.ts";
+import { bufferResponse } from "./response-stream.ts";
 
 export interface UploadBody {
   /** The body, in chunks of any size. */
@@ -33,7 +32,7 @@ export async function upload(
   const { signal } = body;
   let hasResponded = false;
   const mayContinue = Promise.withResolvers<void>();
-  const response = receive(connection, head, body.maxResponseBytes, mayContinue.resolve);
+  const response = bufferResponse(connection, head, body.maxResponseBytes, mayContinue.resolve);
   const settled = response.then(
     () => {
       hasResponded = true;
@@ -74,33 +73,6 @@ export async function upload(
     timer?.cancel();
     signal.removeEventListener("abort", onAbort);
   }
-}
-
-function receive(
-  connection: Http1ClientConnection,
-  head: Uint8Array,
-  maxBytes: number,
-  interim: () => void,
-): Promise<ClientResponse> {
-  return new Promise((resolve, reject) => {
-    let status = 0;
-    let headers: HttpHeaders = new Map();
-    const parts: Uint8Array[] = [];
-    let bytes = 0;
-    connection.begin(head, {
-      interim,
-      head: (received) => {
-        ({ status, headers } = received);
-      },
-      body: (part) => {
-        bytes += part.length;
-        if (bytes > maxBytes) connection.destroy(new Error("response body too large"));
-        else parts.push(part);
-      },
-      end: () => resolve({ status, headers, body: concatBytes(parts) }),
-      fail: reject,
-    });
-  });
 }
 
 /** Resolves when the connection can accept the next chunk. */

@@ -7,7 +7,7 @@ import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { bind } from "./bind.ts";
 import { Handshakes } from "./handshakes.ts";
 import { IdleSockets } from "./idle-sockets.ts";
-import type { ListenAddress } from "./listen-url.ts";
+import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
 import { addressOf, plainPeer, securePeer } from "./peer.ts";
 import { type Protocol, sniff } from "./sniff.ts";
 import { isGate, plainGate, type TlsGate } from "./tls-gate.ts";
@@ -98,6 +98,25 @@ export class Listener {
     // succeed.
     listener.#server.on("error", () => {});
     return listener;
+  }
+
+  /**
+   * Creates the listeners for etcd listen URLs. As in etcd, `http` and `https` URLs with the same address share a socket. If
+   * any address cannot be bound, the others are closed again.
+   */
+  static async openAll(
+    urls: readonly string[],
+    options: Omit<ListenerOptions, "addresses">,
+  ): Promise<Listener[]> {
+    const groups = Map.groupBy(urls.map(parseListenUrl), ({ key }) => key);
+    const opened: Listener[] = [];
+    try {
+      for (const addresses of groups.values()) opened.push(await Listener.open({ ...options, addresses }));
+    } catch (cause) {
+      for (const listener of opened) listener.close();
+      throw cause;
+    }
+    return opened;
   }
 
   get #target(): ListenAddress["target"] {
