@@ -23,8 +23,7 @@ export interface LogRecord {
   /** Omitted if empty. */
   readonly caller: string;
   readonly message: string;
-  /** Field sets, written in order. */
-  readonly fields: readonly LogFields[];
+  readonly fields: LogFields;
 }
 
 /** Returns the UTC offset in minutes (positive to the east) at a Unix time in milliseconds. */
@@ -62,12 +61,10 @@ function consoleLine(record: LogRecord, time: string): string {
 /** `,"key":value` for each field, or `, "key": value` when `spaced`. */
 function fieldsOf(record: LogRecord, spaced: boolean): string {
   let text = "";
-  for (const fields of record.fields) {
-    for (const key in fields) {
-      const value = fields[key];
-      if (value === undefined) continue;
-      text += `${spaced ? ", " : ","}${JSON.stringify(key)}${spaced ? ": " : ":"}${encode(value, spaced)}`;
-    }
+  for (const key in record.fields) {
+    const value = record.fields[key];
+    if (value === undefined) continue;
+    text += `${spaced ? ", " : ","}${JSON.stringify(key)}${spaced ? ": " : ":"}${encode(value, spaced)}`;
   }
   return text;
 }
@@ -112,11 +109,9 @@ function zapFloat(value: number): string {
  */
 function stackOf(record: LogRecord): string | undefined {
   if (record.level !== "error" && record.level !== "fatal") return undefined;
-  for (const fields of record.fields) {
-    for (const key in fields) {
-      const value = fields[key];
-      if (value instanceof Error && value.stack) return value.stack;
-    }
+  for (const key in record.fields) {
+    const value = record.fields[key];
+    if (value instanceof Error && value.stack) return value.stack;
   }
   return undefined;
 }

@@ -136,18 +136,17 @@ describe("loggers", () => {
     assert.equal(lines.length, 1);
   });
 
-  it("pass their fields, caller and name to child loggers", () => {
+  it("pass their caller and name to child loggers", () => {
     const { lines, logger } = capture({ caller: "server" });
-    logger.with({ x: 1 }).at("raft").named("e").named("f").with({ y: 2 }).info("m", { z: 3 });
+    logger.at("raft").named("e").named("f").info("m", { z: 3 });
     assert.equal(
       lines[0],
-      '{"level":"info","ts":"2026-11-21T16:01:57.119721Z","logger":"e.f","caller":"raft","msg":"m",' +
-        '"x":1,"y":2,"z":3}\n',
+      '{"level":"info","ts":"2026-11-21T16:01:57.119721Z","logger":"e.f","caller":"raft","msg":"m","z":3}\n',
     );
   });
 
   it("can be silent", () => {
-    assert.equal(silentLogger.with({ a: 1 }).at("raft").named("y").enabled("fatal"), false);
+    assert.equal(silentLogger.at("raft").named("y").enabled("fatal"), false);
   });
 });
 

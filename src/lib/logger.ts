@@ -49,8 +49,6 @@ export interface Logger {
    * Logs the last line before the process exits, and flushes it before returning. Does not exit the process.
    */
   fatal(message: string, fields?: LogFields): void;
-  /** A logger that adds `fields` to each of its lines. */
-  with(fields: LogFields): Logger;
   /** Returns a logger that sets the `caller` field. */
   at(caller: Component): Logger;
   /** Returns a logger that sets the `logger` field, for the lines on which etcd sets it. */
@@ -104,7 +102,7 @@ export function createLogger(options: LoggerOptions): Logger {
       options.sink.write(encode(record, nowMs), level === "fatal");
     },
   };
-  return new LeveledLogger(core, options.caller ?? "", "", []);
+  return new LeveledLogger(core, options.caller ?? "", "");
 }
 
 interface LoggerCore {
@@ -118,13 +116,11 @@ class LeveledLogger implements Logger {
   readonly #core: LoggerCore;
   readonly #caller: string;
   readonly #name: string;
-  readonly #context: readonly LogFields[];
 
-  constructor(core: LoggerCore, caller: string, name: string, context: readonly LogFields[]) {
+  constructor(core: LoggerCore, caller: string, name: string) {
     this.#core = core;
     this.#caller = caller;
     this.#name = name;
-    this.#context = context;
   }
 
   enabled(level: LogLevel): boolean {
@@ -145,21 +141,17 @@ class LeveledLogger implements Logger {
   fatal(message: string, fields?: LogFields): void {
     this.#log("fatal", message, fields);
   }
-  with(fields: LogFields): Logger {
-    return new LeveledLogger(this.#core, this.#caller, this.#name, [...this.#context, fields]);
-  }
   at(caller: Component): Logger {
-    return new LeveledLogger(this.#core, caller, this.#name, this.#context);
+    return new LeveledLogger(this.#core, caller, this.#name);
   }
   named(name: string): Logger {
     const full = this.#name === "" ? name : `${this.#name}.${name}`;
-    return new LeveledLogger(this.#core, this.#caller, full, this.#context);
+    return new LeveledLogger(this.#core, this.#caller, full);
   }
 
-  #log(level: LogLevel, message: string, fields: LogFields | undefined): void {
+  #log(level: LogLevel, message: string, fields: LogFields = {}): void {
     if (rank[level] < this.#core.threshold) return;
-    const all = fields === undefined ? this.#context : [...this.#context, fields];
-    this.#core.emit({ level, logger: this.#name, caller: this.#caller, message, fields: all });
+    this.#core.emit({ level, logger: this.#name, caller: this.#caller, message, fields });
   }
 }
 
@@ -171,7 +163,6 @@ export const silentLogger: Logger = {
   warn: () => {},
   error: () => {},
   fatal: () => {},
-  with: () => silentLogger,
   at: () => silentLogger,
   named: () => silentLogger,
 };

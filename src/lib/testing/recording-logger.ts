@@ -23,7 +23,6 @@ export function recordingLogger(
     warn: at("warn"),
     error: at("error"),
     fatal: at("fatal"),
-    with: () => logger,
     at: () => logger,
     named: () => logger,
   };

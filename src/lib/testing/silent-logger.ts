@@ -8,7 +8,6 @@ export const silentLogger: Logger = {
   warn() {},
   error() {},
   fatal() {},
-  with: () => silentLogger,
   at: () => silentLogger,
   named: () => silentLogger,
 };
