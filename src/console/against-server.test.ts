@@ -4,9 +4,9 @@ import { after, before, describe, it } from "node:test";
 import { extensionServices, services } from "../api/grpc/services.ts";
 import { startTestApp, type TestApp } from "../api/http/testing/test-app.ts";
 import * as kv from "../client/methods/kv.ts";
+import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
-import { bytesOf } from "./bytes.ts";
 import { cluster } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { findExisting, readKeys, writeKeys } from "./selection.ts";
@@ -107,7 +107,7 @@ describe("a transaction with an oversized response", () => {
   it("fails with an error that makes the console use smaller batches", async () => {
     await putIfUnchanged("/huge", "x".repeat(1_400_000), 0);
     const keys = Array.from({ length: 100 }, () => ({ key: "/huge", value: "" }));
-    const success = keys.map(({ key }) => ({ request_range: { key: bytesOf(key) } }));
+    const success = keys.map(({ key }) => ({ request_range: { key: fromBinaryKey(key) } }));
     await assert.rejects(call(kv.txn, { success }), { code: 8 });
   });
 });

@@ -2,30 +2,18 @@
  * The console represents keys and values as binary strings with one character per byte, as `atob` returns
  * them. They can be sliced and concatenated like strings, and they compare in etcd's key order.
  */
+
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { prefixEnd as bytePrefixEnd } from "../lib/bytes.ts";
 import { encodeUtf8, tryDecodeUtf8 } from "../lib/utf8.ts";
 
 export const fromBase64 = (text: string | undefined): string => (text ? atob(text) : "");
 export const toBase64 = (binary: string): string => btoa(binary);
 
-export function bytesOf(binary: string): Uint8Array<ArrayBuffer> {
-  const bytes = new Uint8Array(binary.length);
-  for (let i = 0; i < binary.length; i++) bytes[i] = binary.charCodeAt(i);
-  return bytes;
-}
-
-export function binaryOf(bytes: Uint8Array): string {
-  let binary = "";
-  for (let at = 0; at < bytes.length; at += 8192) {
-    binary += String.fromCharCode(...bytes.subarray(at, at + 8192));
-  }
-  return binary;
-}
-
-export const fromText = (text: string): string => binaryOf(encodeUtf8(text));
+export const fromText = (text: string): string => toBinaryKey(encodeUtf8(text));
 
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
-export const textOf = (binary: string): string | undefined => tryDecodeUtf8(bytesOf(binary));
+export const textOf = (binary: string): string | undefined => tryDecodeUtf8(fromBinaryKey(binary));
 
 /**
  * Formats a key for display, escaping unprintable bytes as `\xff` and backslashes as `\\`. Inverse of
@@ -51,10 +39,10 @@ export function parseKey(typed: string): string {
 }
 
 /** Keys cannot be empty, so "\0" denotes the start of the key space. */
-export const rangeStart = (key: string): Uint8Array => bytesOf(key === "" ? "\0" : key);
+export const rangeStart = (key: string): Uint8Array => fromBinaryKey(key === "" ? "\0" : key);
 
 /** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
-export const prefixEnd = (prefix: string): string => binaryOf(bytePrefixEnd(bytesOf(prefix)));
+export const prefixEnd = (prefix: string): string => toBinaryKey(bytePrefixEnd(fromBinaryKey(prefix)));
 
 /** Encodes a binary string as unpadded base64url. */
 export const toUrl = (binary: string): string =>

@@ -1,16 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import {
-  binaryOf,
-  bytesOf,
-  displayKey,
-  fromText,
-  fromUrl,
-  parseKey,
-  prefixEnd,
-  textOf,
-  toUrl,
-} from "./bytes.ts";
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
+import { displayKey, fromText, fromUrl, parseKey, prefixEnd, textOf, toUrl } from "./bytes.ts";
 import { guessFormat, hexDump, indentJson } from "./decode-value.ts";
 import { lineDiff } from "./line-diff.ts";
 import { parseMetrics, quantile, rate } from "./metrics-text.ts";
@@ -36,7 +27,7 @@ describe("keys as binary strings", () => {
   it("round-trip through URLs and byte arrays", () => {
     for (const key of keys) {
       assert.equal(fromUrl(toUrl(key)), key);
-      assert.equal(binaryOf(bytesOf(key)), key);
+      assert.equal(toBinaryKey(fromBinaryKey(key)), key);
     }
     assert.equal(textOf("\xff"), undefined);
   });

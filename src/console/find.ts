@@ -2,7 +2,8 @@
  * Substring search over keys. The server scans a limited number of keys per call, so the search is paginated.
  */
 
-import { binaryOf, bytesOf, prefixEnd, rangeStart } from "./bytes.ts";
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
+import { prefixEnd, rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import { explore } from "./explore.ts";
 import type { Permission } from "./store.ts";
@@ -16,11 +17,11 @@ export async function* findKeys(
   for (const { key, rangeEnd, mayRead } of permissions ?? everything) {
     for (let next = rangeStart(key); mayRead && next.length > 0; ) {
       const result = await read(explore.findKeys, {
-        part: bytesOf(part),
+        part: fromBinaryKey(part),
         key: next,
-        range_end: bytesOf(rangeEnd),
+        range_end: fromBinaryKey(rangeEnd),
       });
-      yield { keys: result.keys.map(binaryOf), lookedAt: Number(result.looked_at) };
+      yield { keys: result.keys.map(toBinaryKey), lookedAt: Number(result.looked_at) };
       next = result.next;
     }
   }

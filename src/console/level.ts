@@ -3,7 +3,8 @@
  * the number of entries returned rather than the keys below them.
  */
 
-import { binaryOf, bytesOf, rangeStart } from "./bytes.ts";
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
+import { rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import { explore } from "./explore.ts";
 
@@ -38,18 +39,18 @@ export async function readLevel({ prefix, from, end, limit }: LevelRange, count 
   const { entries, next } = await read(explore.listLevel, {
     prefix_length: BigInt(prefix.length),
     key: rangeStart(from),
-    range_end: bytesOf(end),
-    separator: bytesOf("/"),
+    range_end: fromBinaryKey(end),
+    separator: fromBinaryKey("/"),
     limit: BigInt(limit),
     count,
   });
   return {
     entries: entries.map((entry) => ({
-      key: binaryOf(entry.key),
+      key: toBinaryKey(entry.key),
       isDirectory: entry.is_branch,
       count: Number(entry.count),
     })),
-    next: binaryOf(next) || undefined,
+    next: toBinaryKey(next) || undefined,
   };
 }
 

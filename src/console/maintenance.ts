@@ -5,10 +5,10 @@ import { alarm, snapshot } from "../client/methods/maintenance.ts";
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { AlarmMember, Member, SnapshotResponse } from "../codec/gen/plain.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../codec/gen/services.ts";
+import { fromBinaryKey } from "../lib/binary-key.ts";
 import { messageOf } from "../lib/caught.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";
-import { bytesOf } from "./bytes.ts";
 import { type ClusterState, readState } from "./cluster.ts";
 import type { Running } from "./dom.ts";
 import { explore } from "./explore.ts";
@@ -87,7 +87,7 @@ export const disarm = (raised: AlarmMember) =>
  */
 export async function reclaimSpace(running: Running): Promise<void> {
   running.report("Compacting…");
-  const { header } = await call(kv.range, { key: bytesOf("\0"), count_only: true });
+  const { header } = await call(kv.range, { key: fromBinaryKey("\0"), count_only: true });
   await compact(header!.revision).catch((error: unknown) => {
     if (!hasReason(error, "compacted")) throw error;
   });

@@ -3,8 +3,9 @@
 import { ClientError } from "../client/client-error.ts";
 import { range, txn } from "../client/methods/kv.ts";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call } from "./api.ts";
-import { binaryOf, bytesOf, prefixEnd } from "./bytes.ts";
+import { prefixEnd } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { unchanged } from "./store.ts";
@@ -54,8 +55,8 @@ class AdaptiveBatchSize {
 }
 
 const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
-  key: bytesOf(key),
-  ...(isDir && { range_end: bytesOf(prefixEnd(key)) }),
+  key: fromBinaryKey(key),
+  ...(isDir && { range_end: fromBinaryKey(prefixEnd(key)) }),
 });
 
 export async function countKeys(selected: readonly Selected[]): Promise<number> {
@@ -77,10 +78,10 @@ export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<K
         read(range, { ...keys, revision, limit: BigInt(limit) }),
       );
       revision ||= header!.revision;
-      const found = kvs.map(({ key, value }) => ({ key: binaryOf(key), value: binaryOf(value) }));
+      const found = kvs.map(({ key, value }) => ({ key: toBinaryKey(key), value: toBinaryKey(value) }));
       yield found;
       if (!more) break;
-      keys = { ...keys, key: bytesOf(`${found.at(-1)!.key}\0`) };
+      keys = { ...keys, key: fromBinaryKey(`${found.at(-1)!.key}\0`) };
     }
   }
 }
@@ -105,14 +106,16 @@ export async function findExisting(keys: readonly KeyAndValue[]): Promise<Readon
   for (let at = 0; at < keys.length; ) {
     const { responses } = await batchSize.read((count) =>
       call(txn, {
-        success: keys.slice(at, at + count).map(({ key }) => ({ request_range: { key: bytesOf(key) } })),
+        success: keys
+          .slice(at, at + count)
+          .map(({ key }) => ({ request_range: { key: fromBinaryKey(key) } })),
       }),
     );
     for (const { response_range } of responses) {
       const kv = response_range!.kvs[0];
       const { key, value } = keys[at++]!;
       if (kv)
-        existing.set(key, { modRevision: Number(kv.mod_revision), isSame: binaryOf(kv.value) === value });
+        existing.set(key, { modRevision: Number(kv.mod_revision), isSame: toBinaryKey(kv.value) === value });
     }
   }
   return existing;
@@ -142,7 +145,9 @@ export async function writeKeys(
     }
     const { succeeded } = await call(txn, {
       compare: some.map(({ key }) => unchanged(key, existing.get(key)?.modRevision ?? 0)),
-      success: some.map(({ key, value }) => ({ request_put: { key: bytesOf(key), value: bytesOf(value) } })),
+      success: some.map(({ key, value }) => ({
+        request_put: { key: fromBinaryKey(key), value: fromBinaryKey(value) },
+      })),
     });
     if (!succeeded) throw new Error("these keys were modified concurrently");
     at += some.length;

@@ -10,8 +10,9 @@ import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { KeyValue, RevisionTime } from "../codec/gen/plain.ts";
 import { Compare_CompareTarget, Permission_Type } from "../codec/gen/services.ts";
 import { decode, encode } from "../codec/messages.ts";
+import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call, connection, explained, pending, serverUrl, session } from "./api.ts";
-import { binaryOf, bytesOf, rangeStart } from "./bytes.ts";
+import { rangeStart } from "./bytes.ts";
 import { cluster, read } from "./cluster.ts";
 import { explore } from "./explore.ts";
 
@@ -29,8 +30,8 @@ export interface Version {
 
 /** The version of a deletion is 0. */
 const versionOf = (kv: KeyValue): Version => ({
-  key: binaryOf(kv.key),
-  value: binaryOf(kv.value),
+  key: toBinaryKey(kv.key),
+  value: toBinaryKey(kv.value),
   createRevision: Number(kv.create_revision),
   modRevision: Number(kv.mod_revision),
   version: Number(kv.version),
@@ -40,13 +41,13 @@ const versionOf = (kv: KeyValue): Version => ({
 
 /** Reads a key at `revision` (0 for the current one). Returns undefined if the key does not exist. */
 export async function getKey(key: string, revision = 0): Promise<Version | undefined> {
-  const { kvs } = await read(range, { key: bytesOf(key), revision: BigInt(revision) });
+  const { kvs } = await read(range, { key: fromBinaryKey(key), revision: BigInt(revision) });
   return kvs[0] && versionOf(kvs[0]);
 }
 
 /** The comparison that a key still has `modRevision`, which is 0 for a key that does not exist. */
 export const unchanged = (key: string, modRevision: number) => ({
-  key: bytesOf(key),
+  key: fromBinaryKey(key),
   target: Compare_CompareTarget.MOD,
   mod_revision: BigInt(modRevision),
 });
@@ -61,7 +62,7 @@ export async function putIfUnchanged(
   modRevision: number,
   lease = 0n,
 ): Promise<{ readonly current: Version | undefined } | undefined> {
-  const success = [{ request_put: { key: bytesOf(key), value: bytesOf(value), lease } }];
+  const success = [{ request_put: { key: fromBinaryKey(key), value: fromBinaryKey(value), lease } }];
   const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   return succeeded ? undefined : { current: await getKey(key) };
 }
@@ -71,7 +72,7 @@ export async function putIfUnchanged(
  * @throws Error if the comparison fails.
  */
 export async function deleteIfUnchanged(key: string, modRevision: number): Promise<void> {
-  const success = [{ request_delete_range: { key: bytesOf(key) } }];
+  const success = [{ request_delete_range: { key: fromBinaryKey(key) } }];
   const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   if (!succeeded) throw new Error("the key was modified concurrently");
 }
@@ -83,7 +84,7 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
 export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
   // The client would retry several times a second.
   if (!cluster.hasLeader) throw new Error("the cluster has no leader");
-  const view = await connection().client.view(bytesOf(key), { prefix: false, signal });
+  const view = await connection().client.view(fromBinaryKey(key), { prefix: false, signal });
   const close = () => view.close();
   const unlisten = cluster.listen(() => view.isLive || close());
   signal.addEventListener("abort", close);
@@ -93,7 +94,7 @@ export async function* followKey(key: string, signal: AbortSignal): AsyncGenerat
       yield kv && {
         ...kv,
         key,
-        value: binaryOf(kv.valueBytes),
+        value: toBinaryKey(kv.valueBytes),
         lease: leaseIdOf(kv.lease ?? 0n),
         isDeleted: false,
       };
@@ -130,7 +131,7 @@ export async function* watch(
   until: AbortSignal,
 ): AsyncGenerator<WatchBatch> {
   const signal = pending(until);
-  const keys = { key: rangeStart(key), rangeEnd: bytesOf(rangeEnd) };
+  const keys = { key: rangeStart(key), rangeEnd: fromBinaryKey(rangeEnd) };
   const changes = connection().watcher.watch({
     ...keys,
     startRevision: BigInt(startRevision),
@@ -164,7 +165,7 @@ async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Ver
   const headers = session.token === null ? [] : [["token", session.token] as const];
   const responses = grpcWebResponses(
     { url: serverUrl(), path: watchMethod.path, headers, timeoutMs: undefined, signal },
-    encode(watchMethod.request, { create_request: { key: bytesOf(key), start_revision } }),
+    encode(watchMethod.request, { create_request: { key: fromBinaryKey(key), start_revision } }),
     encode(watchMethod.request, { progress_request: {} }),
   );
   try {
@@ -267,8 +268,8 @@ async function readPermissions(user: string): Promise<Permission[] | undefined> 
   const granted = await Promise.all(roles.map((role) => call(roleGet, { role })));
   return granted.flatMap(({ perm }) =>
     perm.map(({ permType, key, range_end }) => ({
-      key: binaryOf(key),
-      rangeEnd: binaryOf(range_end),
+      key: toBinaryKey(key),
+      rangeEnd: toBinaryKey(range_end),
       mayRead: permType !== Permission_Type.WRITE,
       mayWrite: permType !== Permission_Type.READ,
     })),

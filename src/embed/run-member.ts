@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
+import { aborted } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { exists } from "../lib/runtime/exists.ts";
@@ -36,10 +37,7 @@ export interface RunOptions {
  */
 export async function runMember(options: RunOptions): Promise<void> {
   const { config, logger, signal } = options;
-  const stopRequested = new Promise<void>((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener("abort", () => resolve(), { once: true });
-  });
+  const stopRequested = aborted(signal);
   await probePorts(config);
   const lastingMetrics = new Metrics();
   let cause: Error | undefined;

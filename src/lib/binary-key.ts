@@ -39,7 +39,7 @@ const latin1Write: Latin1Write | undefined = (
   globalThis as { Buffer?: { prototype: { latin1Write?: Latin1Write } } }
 ).Buffer?.prototype.latin1Write;
 
-export function fromBinaryKey(key: string): Uint8Array {
+export function fromBinaryKey(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(key.length);
   if (key.length > chunk && latin1Write !== undefined) latin1Write.call(bytes, key, 0, key.length);
   else for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);

@@ -49,6 +49,33 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
+/** Reads a file that fits in memory. */
+export async function readFile(disk: Disk, path: string): Promise<Uint8Array> {
+  const file = await disk.open(path, "read");
+  try {
+    const bytes = new Uint8Array(await file.size());
+    await file.read(bytes, 0);
+    return bytes;
+  } finally {
+    await file.close();
+  }
+}
+
+/** Creates or truncates a file, writes `chunks` and syncs it. The caller must sync the directory. */
+export async function writeFile(disk: Disk, path: string, chunks: Iterable<Uint8Array>): Promise<void> {
+  const file = await disk.open(path, "create");
+  try {
+    let at = 0;
+    for (const chunk of chunks) {
+      await file.write(chunk, at);
+      at += chunk.length;
+    }
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
 /** Creates or truncates a file, and writes `text` durably. The caller must sync the directory. */
 export async function writeTextFile(disk: Disk, path: string, text: string): Promise<void> {
   const file = await disk.open(path, "create");

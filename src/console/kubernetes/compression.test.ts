@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { binaryOf, bytesOf } from "../bytes.ts";
 import { comparableText } from "../format-value.ts";
 import { decompress } from "./compression.ts";
 import { compressed, deployment } from "./testing/objects.ts";
@@ -17,11 +17,11 @@ it("opens the frames that Kubernetes writes, and leaves other values unchanged",
 
 it("reports a frame that it cannot open, and returns its bytes", () => {
   const problemWith = (at: number, byte: number, hasValidChecksum: boolean) => {
-    const frame = bytesOf(atob(compressed.deployment)).with(at, byte);
+    const frame = fromBinaryKey(atob(compressed.deployment)).with(at, byte);
     const checksum = crc32c(frame.subarray(9), crc32c(frame.subarray(0, 5)));
     if (hasValidChecksum) new DataView(frame.buffer).setUint32(5, checksum, true);
-    const { content, problem = "" } = decompress(binaryOf(frame));
-    assert.equal(content, binaryOf(frame));
+    const { content, problem = "" } = decompress(toBinaryKey(frame));
+    assert.equal(content, toBinaryKey(frame));
     return problem;
   };
   assert.match(problemWith(100, 0, false), /checksum does not match/);

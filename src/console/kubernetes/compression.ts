@@ -4,8 +4,8 @@
  * @see `pkg/storage/value/compression/format.go` in k8s.io/apiserver
  */
 import { Inflate } from "fflate";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { binaryOf, bytesOf } from "../bytes.ts";
 
 const magic = "\0k8s";
 const [algorithmAt, checksumAt, bodyAt] = [4, 5, 9];
@@ -17,7 +17,7 @@ const sliceBytes = 4_096;
 export function decompress(value: string): { readonly content: string; readonly problem?: string } {
   if (!value.startsWith(magic) || value.length < bodyAt) return { content: value };
   const failed = (why: string) => ({ content: value, problem: `This compressed Kubernetes value ${why}.` });
-  const frame = bytesOf(value);
+  const frame = fromBinaryKey(value);
   const [algorithm, body] = [frame[algorithmAt], frame.subarray(bodyAt)];
   const checksum = new DataView(frame.buffer).getUint32(checksumAt, true);
   if (checksum !== crc32c(body, crc32c(frame.subarray(0, checksumAt))))
@@ -34,7 +34,7 @@ function inflate(body: Uint8Array): string | undefined {
   const length = body.subarray(0, start).reduceRight((sum, byte) => sum * 0x80 + (byte & 0x7f), 0);
   let content = "";
   const stream = new Inflate((chunk) => {
-    content += binaryOf(chunk);
+    content += toBinaryKey(chunk);
   });
   try {
     for (let at = start; at < body.length && content.length <= length; at += sliceBytes)

@@ -1,5 +1,7 @@
 /** Decodes a built-in Kubernetes object from protobuf into the JSON form that the API server would return. */
-import { bytesOf, toBase64 } from "../bytes.ts";
+
+import { fromBinaryKey } from "../../lib/binary-key.ts";
+import { toBase64 } from "../bytes.ts";
 import { bytesField, fieldTree, readFields, type WireField, type WireValue } from "../protobuf.ts";
 import schema from "./schema.json" with { type: "json" };
 
@@ -91,7 +93,7 @@ function integer(value: WireValue): bigint {
 }
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
-const text = (value: WireValue): string => utf8.decode(bytesOf(bytesIn(value)));
+const text = (value: WireValue): string => utf8.decode(fromBinaryKey(bytesIn(value)));
 
 const integerField = (fields: readonly WireField[], number: number): bigint =>
   integer(fields.findLast((field) => field.number === number)?.value ?? 0n);

@@ -1,8 +1,9 @@
 /** The Leases view, which shows each lease's remaining TTL. */
 import { leaseGrant, leaseLeases, leaseRevoke, leaseTimeToLive } from "../../client/methods/lease.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
-import { binaryOf, displayKey, toUrl } from "../bytes.ts";
+import { displayKey, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { action, h, notify, replace, showDialog, tableHead } from "../dom.ts";
 import { humanSeconds } from "../times.ts";
@@ -33,7 +34,7 @@ async function readLease(id: bigint): Promise<Lease | undefined> {
   const { TTL, grantedTTL, keys } = await call(leaseTimeToLive, { ID: id, keys: true });
   if (Number(TTL) < 0) return undefined;
   const endsAt = performance.now() + Number(TTL) * 1_000;
-  return { id, grantedTtl: Number(grantedTTL), endsAt, keys: keys.map(binaryOf) };
+  return { id, grantedTtl: Number(grantedTTL), endsAt, keys: keys.map(toBinaryKey) };
 }
 
 async function readLeases(): Promise<Lease[]> {

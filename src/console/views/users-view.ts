@@ -4,9 +4,10 @@ import type { Method } from "../../client/methods/method.ts";
 import type { Permission } from "../../codec/gen/plain.ts";
 import { Permission_Type } from "../../codec/gen/services.ts";
 import type { PlainInit } from "../../codec/services.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
-import { binaryOf, bytesOf, displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
+import { displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
 import { action, h, notify, replace, showDialog } from "../dom.ts";
 import type { ViewFactory } from "../view.ts";
 
@@ -212,8 +213,8 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
         const bytes = parseKey(key);
         const range =
           isPrefix === "true"
-            ? { key: rangeStart(bytes), range_end: bytesOf(prefixEnd(bytes)) }
-            : { key: bytesOf(bytes) };
+            ? { key: rangeStart(bytes), range_end: fromBinaryKey(prefixEnd(bytes)) }
+            : { key: fromBinaryKey(bytes) };
         return change(
           auth.roleGrantPermission,
           { name, perm: { permType: permissionTypes.indexOf(permType), ...range } },
@@ -232,7 +233,7 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
   );
   const tags = permissions.map((permission) => {
     const { key, range_end, permType } = permission;
-    const text = `${permissionTypes[permType]!.toLowerCase()} ${rangeText(binaryOf(key), binaryOf(range_end))}`;
+    const text = `${permissionTypes[permType]!.toLowerCase()} ${rangeText(toBinaryKey(key), toBinaryKey(range_end))}`;
     return removableTag(text, `Revoke ${text}`, () =>
       change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
     );

@@ -1,8 +1,9 @@
 /** Displays a value as text, JSON, Kubernetes YAML, a protobuf field tree or hex. */
 
+import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { bytesOf, textOf } from "../bytes.ts";
+import { textOf } from "../bytes.ts";
 import { type Format, formatsOf, guessFormat } from "../decode-value.ts";
 import { h, replace } from "../dom.ts";
 import { copyText, download } from "../files.ts";
@@ -45,7 +46,7 @@ export class ValuePane {
   /** `key` determines the file name for downloads. */
   constructor(key: string) {
     const copy = () => copyText(this.#copied);
-    const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(this.#stored)]);
+    const save = () => download(textOf(key.split("/").at(-1)!) || "value", [fromBinaryKey(this.#stored)]);
     const tools = h(
       "div",
       { class: "row" },

@@ -6,8 +6,9 @@
 import { Permission_Type } from "../../codec/gen/services.ts";
 import { encode } from "../../codec/messages.ts";
 import { ConfigError } from "../../config/config.ts";
-import { bytesOf, displayKey } from "../../console/bytes.ts";
+import { displayKey } from "../../console/bytes.ts";
 import type { KeyAndValue } from "../../console/key-file.ts";
+import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { prefixEnd } from "../../lib/bytes.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { rootName } from "../../state/auth/caller.ts";
@@ -61,7 +62,7 @@ export async function writeSeed(
   let batch: Promise<void>[] = [];
   let batchBytes = 0;
   for (const [at, { key, value }] of keys.entries()) {
-    const bytes = encode("PutRequest", { key: bytesOf(key), value: bytesOf(value) });
+    const bytes = encode("PutRequest", { key: fromBinaryKey(key), value: fromBinaryKey(value) });
     const written = propose(server, { kind: put, request: put.decode(bytes), bytes }).catch(
       (error: Error) => {
         throw new ConfigError(

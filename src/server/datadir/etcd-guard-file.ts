@@ -4,6 +4,7 @@
  * store.
  */
 import { join } from "node:path";
+import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 
@@ -80,12 +81,6 @@ export const tempGuardPath = (path: string): string => `${path}.notice`;
 /** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
 export async function writeTempGuardFile(path: string, text = guardText): Promise<string> {
   const tempPath = tempGuardPath(path);
-  const file = await nodeDisk.open(tempPath, "create");
-  try {
-    await file.write(text, 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeFile(nodeDisk, tempPath, [text]);
   return tempPath;
 }

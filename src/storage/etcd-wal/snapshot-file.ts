@@ -7,7 +7,7 @@ import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../../
 import { decodeSnapshot, encodeSnapshot } from "../../codec/raft-log.ts";
 import type { Snapshot } from "../../codec/raftpb/message.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import type { Disk } from "../../lib/disk.ts";
+import { type Disk, readFile, writeFile } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 
 const pattern = /^[0-9a-f]{16}-([0-9a-f]{16})\.snap$/;
@@ -36,24 +36,7 @@ export async function writeSnapshotFile(disk: Disk, dir: string, snapshot: Snaps
   writeBytesField(bytes, writeVarint(bytes, 1, crc), 0x12, data);
   const { term, index } = snapshot.metadata;
   const name = [term, index].map((value) => value.toString(16).padStart(16, "0")).join("-");
-  const file = await disk.open(`${dir}/${name}.snap`, "create");
-  try {
-    await file.write(bytes, 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-}
-
-async function readFile(disk: Disk, path: string): Promise<Uint8Array> {
-  const file = await disk.open(path, "read");
-  try {
-    const bytes = new Uint8Array(await file.size());
-    await file.read(bytes, 0);
-    return bytes;
-  } finally {
-    await file.close();
-  }
+  await writeFile(disk, `${dir}/${name}.snap`, [bytes]);
 }
 
 /** Decodes a snappb.Snapshot (checksum and data). Returns undefined if it is corrupt. */

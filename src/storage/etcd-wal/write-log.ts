@@ -6,7 +6,7 @@ import {
   type HardState,
   type SnapshotMetadata,
 } from "../../codec/raftpb/entry.ts";
-import type { Disk } from "../../lib/disk.ts";
+import { type Disk, writeFile } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { encodeFrame, nextCrc, RecordType } from "./record.ts";
 import { segmentName } from "./segment-names.ts";
@@ -43,16 +43,6 @@ export async function writeEtcdLog(disk: Disk, dir: string, log: NewEtcdLog): Pr
     crc = nextCrc(crc, data);
     return encodeFrame(type, crc, data);
   });
-  const file = await disk.open(`${dir}/${segmentName(0, 0)}`, "create");
-  try {
-    let at = 0;
-    for (const frame of frames) {
-      await file.write(frame, at);
-      at += frame.length;
-    }
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeFile(disk, `${dir}/${segmentName(0, 0)}`, frames);
   await disk.syncDir(dir);
 }

@@ -2,9 +2,10 @@
 import { Queue } from "../../../client/concurrency/queue.ts";
 import { Session } from "../../../client/concurrency/session.ts";
 import { range } from "../../../client/methods/kv.ts";
+import { aborted } from "../../../lib/aborted.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
-import { aborted, untilSignal } from "../signals.ts";
+import { untilSignal } from "../signals.ts";
 import { textOf } from "../words.ts";
 import { acquire } from "./lock.ts";
 

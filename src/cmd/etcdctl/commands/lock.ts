@@ -3,10 +3,11 @@ import { LeaseLostError } from "../../../client/client-error.ts";
 import { Queue, QueueEntry } from "../../../client/concurrency/queue.ts";
 import { Session } from "../../../client/concurrency/session.ts";
 import { range } from "../../../client/methods/kv.ts";
+import { aborted } from "../../../lib/aborted.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { runChild } from "../run-child.ts";
-import { aborted, untilSignal } from "../signals.ts";
+import { untilSignal } from "../signals.ts";
 import { textOf } from "../words.ts";
 
 const leaveTimeoutMs = 5_000;

@@ -1,5 +1,6 @@
 /** `-w simple`: the line-oriented, human-readable format. */
 
+import { leaseText } from "../../../client/text.ts";
 import type { KeyValue, Permission, ResponseOp } from "../../../codec/gen/plain.ts";
 import { prefixEnd } from "../../../lib/bytes.ts";
 import type { Output, Printer, Style } from "./results.ts";
@@ -7,10 +8,6 @@ import { hashRows, hex, memberRows, statusRows } from "./rows.ts";
 
 type Chunk = string | Uint8Array;
 
-const id16 = (id: bigint): string => {
-  const text = (id < 0n ? -id : id).toString(16);
-  return id < 0n ? `-${text.padStart(15, "0")}` : text.padStart(16, "0");
-};
 const blankId = (id: bigint | undefined): string => hex(id).padStart(16, " ");
 const lines = (rows: readonly (readonly string[])[]): string =>
   rows.map((row) => `${row.join(", ")}\n`).join("");
@@ -76,19 +73,19 @@ const kvPrinter: Printer = {
 };
 
 const leasePrinter: Printer = {
-  grant: (r) => `lease ${id16(r.ID)} granted with TTL(${r.TTL}s)\n`,
-  revoke: ({ id }) => `lease ${id16(id)} revoked\n`,
-  keepAlive: (r) => `lease ${id16(r.ID)} keepalived with TTL(${r.TTL})\n`,
+  grant: (r) => `lease ${leaseText(r.ID)} granted with TTL(${r.TTL}s)\n`,
+  revoke: ({ id }) => `lease ${leaseText(id)} revoked\n`,
+  keepAlive: (r) => `lease ${leaseText(r.ID)} keepalived with TTL(${r.TTL})\n`,
   timeToLive: ({ response: r, withKeys }) => {
-    if (r.grantedTTL === 0n && r.TTL === -1n) return `lease ${id16(r.ID)} already expired\n`;
+    if (r.grantedTTL === 0n && r.TTL === -1n) return `lease ${leaseText(r.ID)} already expired\n`;
     const keys = r.keys.flatMap((key, at) => (at === 0 ? [key] : [" ", key]));
     return [
-      `lease ${id16(r.ID)} granted with TTL(${r.grantedTTL}s), remaining(${r.TTL}s)`,
+      `lease ${leaseText(r.ID)} granted with TTL(${r.grantedTTL}s), remaining(${r.TTL}s)`,
       ...(withKeys ? [", attached keys([", ...keys, "])"] : []),
       "\n",
     ];
   },
-  leases: (r) => `found ${r.leases.length} leases\n${list(r.leases.map(({ ID }) => id16(ID)))}`,
+  leases: (r) => `found ${r.leases.length} leases\n${list(r.leases.map(({ ID }) => leaseText(ID)))}`,
 };
 
 const memberPrinter: Printer = {

@@ -1,6 +1,6 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
 
-import { type Disk, replaceFile } from "../../../lib/disk.ts";
+import { type Disk, readFile, replaceFile } from "../../../lib/disk.ts";
 import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 
@@ -65,15 +65,8 @@ export class RecordFile implements RecordStore {
     const names = await disk.list(this.#dir);
     const name = recordFileNames.findLast((candidate) => names.includes(candidate));
     if (name === undefined) return undefined;
-    const file = await disk.open(`${this.#dir}/${name}`, "read");
-    try {
-      const bytes = new Uint8Array(await file.size());
-      await file.read(bytes, 0);
-      const stored = JSON.parse(new TextDecoder().decode(bytes));
-      return name === fileName ? stored : fromEarlier(stored);
-    } finally {
-      await file.close();
-    }
+    const stored = JSON.parse(new TextDecoder().decode(await readFile(disk, `${this.#dir}/${name}`)));
+    return name === fileName ? stored : fromEarlier(stored);
   }
 
   async update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord> {

@@ -8,6 +8,7 @@ import type { Client } from "../../../../client/client.ts";
 import { Session } from "../../../../client/concurrency/session.ts";
 import { put } from "../../../../client/methods/kv.ts";
 import { leaseRevoke } from "../../../../client/methods/lease.ts";
+import { aborted } from "../../../../lib/aborted.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 
 const retryMs = 1_000;
@@ -61,6 +62,3 @@ async function register({ client, logger, prefix, address, ttlSeconds, signal }:
   logger.info("registered session with lease", { addr: address, "lease-ttl": ttlSeconds });
   return session;
 }
-
-const aborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
