@@ -39,16 +39,11 @@ export function encodeLeaseGrantRequest(request: LeaseGrantRequest): Uint8Array 
   return checkFilled(buffer, writeBigField(buffer, at, 0x10, request.id));
 }
 
-export function encodeLeaseGrantResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
-  return encodeIdAndTtl(header, response);
-}
-
-/** `ttlSeconds` is 0 if the lease does not exist. */
-export function encodeLeaseKeepAliveResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
-  return encodeIdAndTtl(header, response);
-}
-
-function encodeIdAndTtl(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
+/**
+ * Encodes a LeaseGrantResponse or LeaseKeepAliveResponse, which have the same fields. In the latter, `ttlSeconds` is 0 if
+ * the lease does not exist.
+ */
+export function encodeLeaseResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
   const size = headerSize(header) + bigFieldSize(response.id) + numberFieldSize(response.ttlSeconds);
   const buffer = new Uint8Array(size);
   let at = writeHeader(buffer, 0, header);

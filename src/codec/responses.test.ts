@@ -10,7 +10,7 @@ import { type Event, EventSchema, KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
 import { encodeHeader, type HeaderFields, headerPrefix } from "./header.ts";
 import { decodeKeyValue, encodeKeyValue } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
-import { encodeLeaseGrantResponse, encodeLeaseKeepAliveResponse } from "./lease.ts";
+import { encodeLeaseResponse } from "./lease.ts";
 import { encodePutResponse } from "./put.ts";
 import {
   encodeRangeEnd,
@@ -120,8 +120,7 @@ describe("responses", () => {
       message.header = header;
       const bytes = toBinary(pb.LeaseKeepAliveResponseSchema, message);
       const plain = { id: message.ID as LeaseId, ttlSeconds: Number(message.TTL) };
-      assert.deepEqual(encodeLeaseKeepAliveResponse(fields, plain), bytes);
-      assert.deepEqual(encodeLeaseGrantResponse(fields, plain), bytes);
+      assert.deepEqual(encodeLeaseResponse(fields, plain), bytes);
     }));
 
   it("encodes TxnResponse with the same nested headers as etcd", () =>

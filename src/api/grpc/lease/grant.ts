@@ -3,7 +3,7 @@
 import {
   decodeLeaseGrantRequest,
   encodeLeaseGrantRequest,
-  encodeLeaseGrantResponse,
+  encodeLeaseResponse,
 } from "../../../codec/lease.ts";
 import { noLease } from "../../../lib/ids.ts";
 import { checkUser } from "../../../state/auth/permission.ts";
@@ -31,7 +31,7 @@ function grantHandler(server: LeaseSource): SingleRequestHandler {
       checkUser(server.auth.state, caller);
       server.propose({ kind: leaseGrant, request, bytes, caller, origin: call }, (error, granted) => {
         if (error) call.fail(error);
-        else call.respond(encodeLeaseGrantResponse(server.header(), granted!));
+        else call.respond(encodeLeaseResponse(server.header(), granted!));
       });
     });
   });

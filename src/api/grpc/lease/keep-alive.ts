@@ -3,7 +3,7 @@
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
-import { decodeLeaseId, encodeLeaseKeepAliveResponse } from "../../../codec/lease.ts";
+import { decodeLeaseId, encodeLeaseResponse } from "../../../codec/lease.ts";
 import type { LeaseId } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
@@ -151,7 +151,7 @@ class KeepAliveStream {
     }
     if (!this.#isOpen) return true;
     if (typeof result !== "number") this.#close(result);
-    else this.#isFull = !this.#call.write(encodeLeaseKeepAliveResponse(header, { id, ttlSeconds: result }));
+    else this.#isFull = !this.#call.write(encodeLeaseResponse(header, { id, ttlSeconds: result }));
     return true;
   }
 

@@ -22,26 +22,18 @@ const forwardedFor = "x-forwarded-for";
 /** Responses of at least this size are edited in steps that yield to the event loop. */
 const syncEditBytesMax = 128 * 1024;
 
-export function forwardUnary(upstream: Upstream, path: string, edits: Edits = {}): SingleRequestHandler {
-  return {
-    kind: "single",
-    onRequest(call, message) {
-      const forwardedCall = new ForwardedCall(upstream, path, call, edits);
-      forwardedCall.run(message, false);
-    },
-  };
-}
-
-export function forwardServerStream(
+/** `isStream` is true for a server-streaming method, and false for a unary one. */
+export function forward(
   upstream: Upstream,
   path: string,
+  isStream: boolean,
   edits: Edits = {},
 ): SingleRequestHandler {
   return {
     kind: "single",
     onRequest(call, message) {
       const forwardedCall = new ForwardedCall(upstream, path, call, edits);
-      forwardedCall.run(message, true);
+      forwardedCall.run(message, isStream);
     },
   };
 }

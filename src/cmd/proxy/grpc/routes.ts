@@ -4,7 +4,7 @@ import { reflectionHandler, reflectionServices } from "../../../api/grpc/reflect
 import { services } from "../../../api/grpc/services.ts";
 import { methodsOf } from "../../../codec/services.ts";
 import type { GrpcHandler } from "../../../transport/grpc.ts";
-import { type Edits, forwardServerStream, forwardUnary } from "./forward.ts";
+import { type Edits, forward } from "./forward.ts";
 import { keepAliveHandler } from "./lease/keep-alive.ts";
 import { KeepAliveHub } from "./lease/keep-alive-hub.ts";
 import { type KnownProxies, memberListHandler } from "./members/known-proxies.ts";
@@ -35,8 +35,8 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
   const edits = namespace === undefined ? new Map<string, Edits>() : editsOf(namespace);
   const routes = new Map<string, GrpcHandler>();
   for (const { path, kind } of services.flatMap(methodsOf)) {
-    if (kind === "unary") routes.set(path, forwardUnary(upstream, path, edits.get(path)));
-    if (kind === "server_streaming") routes.set(path, forwardServerStream(upstream, path, edits.get(path)));
+    if (kind === "unary") routes.set(path, forward(upstream, path, false, edits.get(path)));
+    if (kind === "server_streaming") routes.set(path, forward(upstream, path, true, edits.get(path)));
   }
   routes.set("/etcdserverpb.Watch/Watch", watchHandler(watches));
   routes.set("/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(new KeepAliveHub(upstream)));
