@@ -82,6 +82,23 @@ describe("a connection that has used up its share", () => {
       ),
     );
   }
+
+  it(
+    "is read more slowly if it keeps sending large heads",
+    withClient(
+      {},
+      async (client) => {
+        const startMs = performance.now();
+        for (let id = 1; id < 300; id += 2) {
+          client.call(id, "/test.Echo/Wait", padding);
+          await client.sync();
+        }
+        // Of 150 heads of 15 kB, 50 fit. At 1.6 MB per second, the others take 0.9 s.
+        assert.ok(performance.now() - startMs > 400);
+      },
+      options,
+    ),
+  );
 });
 
 describe("connections without an identity", () => {

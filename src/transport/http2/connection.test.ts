@@ -168,6 +168,34 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
+      "of different connections are reassembled separately",
+      withClient({}, async (client, { port }) => {
+        const { encodeFields } = await import("../hpack/encoder.ts");
+        const other = await RawClient.open(port);
+        const calls = [
+          [client, encodeFields(grpcFields(unaryPath)), "0"],
+          [other, encodeFields(grpcFields("/test.Echo/Unknown")), "12"],
+        ] as const;
+        // The second round reuses a buffer of the first.
+        for (const id of [1, 3]) {
+          for (const [each, block] of calls) {
+            each.frame(1, 0, id, block.subarray(0, -1));
+          }
+          const third = await RawClient.open(port);
+          await assertServes(third, 1);
+          third.destroy();
+          for (const [each, block, status] of calls) {
+            each.frame(9, 4, id, block.subarray(-1));
+            each.data(id, grpcMessage(Buffer.from("x")), true);
+            const { headers, trailers } = await each.response(id);
+            assert.equal({ ...headers, ...trailers }["grpc-status"], status);
+          }
+        }
+        other.destroy();
+      }),
+    );
+
+    it(
       "are limited in frame count",
       withClient({ maxContinuations: 3 }, async (client) => {
         client.frame(1, 0, 1, Buffer.of(0x82));

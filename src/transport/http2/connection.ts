@@ -38,6 +38,8 @@ import { UnsentBytes } from "./unsent-bytes.ts";
 
 /** How long a connection closed by the server stays half-open, so that the peer can read the GOAWAY. */
 const lingerAfterErrorMs = 1_000;
+/** Limits the heads that a connection over its share makes the server decode and discard to 1.6 MB per second. */
+const rejectedBytesPerControlFrame = 16;
 
 /**
  * The server side of one HTTP/2 connection. It owns the socket, the streams and their flow-control windows.
@@ -210,6 +212,7 @@ export class Http2Connection {
     this.account.spend(1, head.sizeBytes);
     if (!this.account.mayHold(bytes) && !stream.isUrgent) {
       counters.streamsRefused++;
+      this.guard.onControlFrame(head.sizeBytes / rejectedBytesPerControlFrame);
       this.frames.headers(id, application.overShareResponse(head), true);
       throw new StreamError(id, ErrorCode.refusedStream, "the connection has used up its share of memory");
     }

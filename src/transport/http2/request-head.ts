@@ -169,10 +169,8 @@ function checkName(streamId: number, name: string): void {
  * Go's server.
  */
 function checkValue(streamId: number, name: string, value: string): void {
-  for (let at = 0; at < value.length; at++) {
-    const byte = value.charCodeAt(at);
-    if (byte === 0 || byte === 10 || byte === 13) throw malformed(streamId, `bad value of ${name}`);
-  }
+  if (value.includes("\0") || value.includes("\n") || value.includes("\r"))
+    throw malformed(streamId, `bad value of ${name}`);
 }
 
 function malformed(streamId: number, what: string): StreamError {

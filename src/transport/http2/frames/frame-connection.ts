@@ -19,7 +19,9 @@ export interface HeaderAssembly {
   readonly streamId: number;
   readonly isEnd: boolean;
   readonly dependsOnItself: boolean;
-  block: Buffer;
+  /** Has the capacity for the largest block, of which `length` bytes have arrived. */
+  readonly block: Buffer;
+  length: number;
   frames: number;
 }
 

@@ -15,6 +15,8 @@ import type { FrameConnection } from "./frame-connection.ts";
 
 /** Cost of one CONTINUATION frame, in control frames. */
 const controlFramesPerContinuation = 4;
+/** The buffer of the last assembled block, for reuse. Nothing keeps a view of a block after it is decoded. */
+let spareBlock: Buffer | undefined;
 
 /** Handles a HEADERS frame (RFC 9113, 6.2). */
 export function onHeaders(
@@ -42,8 +44,11 @@ export function onHeaders(
     onBlock(connection, streamId, isEnd, dependsOnItself, bytes, start, end);
     return;
   }
-  const block = Buffer.from(bytes.subarray(start, end));
-  connection.assembly = { streamId, isEnd, dependsOnItself, block, frames: 0 };
+  const capacity = Math.max(connection.limits.maxHeaderBlockBytes, end - start);
+  const block = spareBlock?.length === capacity ? spareBlock : Buffer.allocUnsafeSlow(capacity);
+  spareBlock = undefined;
+  const length = bytes.copy(block, 0, start, end);
+  connection.assembly = { streamId, isEnd, dependsOnItself, block, length, frames: 0 };
 }
 
 /**
@@ -65,14 +70,15 @@ export function onContinuation(
   if (++assembly.frames > limits.maxContinuations) {
     throw new Http2ConnectionError(ErrorCode.enhanceYourCalm, "too many CONTINUATION frames");
   }
-  if (assembly.block.length + end - start > limits.maxHeaderBlockBytes) {
+  if (assembly.length + end - start > limits.maxHeaderBlockBytes) {
     throw new Http2ConnectionError(ErrorCode.enhanceYourCalm, "header block too large");
   }
-  assembly.block = Buffer.concat([assembly.block, bytes.subarray(start, end)]);
+  assembly.length += bytes.copy(assembly.block, assembly.length, start, end);
   if (!(flags & flagEndHeaders)) return;
   connection.assembly = undefined;
-  const { block, isEnd, dependsOnItself } = assembly;
-  onBlock(connection, streamId, isEnd, dependsOnItself, block, 0, block.length);
+  const { block, length, isEnd, dependsOnItself } = assembly;
+  spareBlock = block;
+  onBlock(connection, streamId, isEnd, dependsOnItself, block, 0, length);
 }
 
 /** Handles a complete header block, which is either a new request or trailers. */
