@@ -10,13 +10,17 @@ const seed = 20;
 function setUp(ttlSeconds = 10) {
   const clock = new FakeClock();
   const prng = new Prng(seed);
-  const state = { applied: 0 };
+  const state = { applied: 0, reads: [] as (() => void)[] };
   const tokens = new SimpleTokens({
     clock,
     logger: silentLogger,
     randomU32: () => prng.below(2 ** 32),
     ttlSeconds,
-    host: { appliedIndex: () => state.applied, lagMs: () => 0 },
+    host: {
+      appliedIndex: () => state.applied,
+      lagMs: () => 0,
+      linearizable: (ready) => state.reads.push(ready),
+    },
   });
   tokens.enable();
   const grant = (username: string, index: number) => {
@@ -120,6 +124,21 @@ describe("SimpleTokens", () => {
     const never = tokens.identify("other.7", 1);
     await clock.advance(5_100);
     assert.equal(await never, undefined);
+  });
+
+  it("stops waiting once a linearizable read that started after the request has completed", async () => {
+    const { tokens, clock, state } = setUp();
+    const results: unknown[] = [];
+    void Promise.resolve(tokens.identify("invented.99", 1)).then((identity) => results.push(identity));
+    await clock.advance(150);
+    const later = tokens.identify("prefix.5", 1);
+    await clock.advance(500);
+    assert.deepEqual(results, []);
+    state.reads[0]!();
+    await clock.advance(100);
+    assert.deepEqual(results, [undefined]);
+    tokens.assign({ username: "alice", authRevision: 1, prefix: "prefix", index: 6 });
+    assert.deepEqual(await later, { username: "alice", authRevision: 1 });
   });
 
   it("limits the number of waiters", async () => {

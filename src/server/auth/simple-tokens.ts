@@ -37,7 +37,7 @@ export interface SimpleTokensOptions {
   readonly ttlSeconds: number;
   /** If set, the log holds only this digest of each token's secret part. etcd members need the secret itself. */
   readonly digest?: ((prefix: string) => string) | undefined;
-  readonly host: Pick<TokenHost, "appliedIndex" | "lagMs">;
+  readonly host: Pick<TokenHost, "appliedIndex" | "lagMs" | "linearizable">;
 }
 
 interface Token {
@@ -50,7 +50,7 @@ interface Token {
 interface Waiter {
   readonly index: number;
   readonly authRevision: number;
-  readonly untilMs: number;
+  readonly sinceMs: number;
   readonly resolve: (identity: TokenIdentity | undefined) => void;
 }
 
@@ -62,6 +62,8 @@ export class SimpleTokens implements TokenProvider {
   /** Keyed by token. */
   readonly #waiters = new Map<string, Waiter[]>();
   #waiterCount = 0;
+  /** Every token that was issued before this time has been applied here. */
+  #currentMs = Number.NEGATIVE_INFINITY;
   #enabled = false;
   #sweep: Timer | undefined;
   #pollTimer: Timer | undefined;
@@ -226,10 +228,9 @@ export class SimpleTokens implements TokenProvider {
     const { clock } = this.#options;
     this.#pollTimer ??= clock.after(pollIntervalMs, () => this.#poll());
     return new Promise((resolve) => {
-      const untilMs = clock.monotonicMs() + waitMs;
       const waiters = this.#waiters.get(name) ?? [];
       this.#waiters.set(name, waiters);
-      waiters.push({ index, authRevision, untilMs, resolve });
+      waiters.push({ index, authRevision, sinceMs: clock.monotonicMs(), resolve });
       this.#waiterCount++;
     });
   }
@@ -238,20 +239,28 @@ export class SimpleTokens implements TokenProvider {
     this.#pollTimer = undefined;
     for (const name of this.#waiters.keys()) this.#resolveWaiters(name);
     if (this.#waiterCount === 0) return;
-    this.#pollTimer = this.#options.clock.after(pollIntervalMs, () => this.#poll());
+    const { clock, host } = this.#options;
+    this.#pollTimer = clock.after(pollIntervalMs, () => this.#poll());
+    // Without this read, anyone could make requests stay in memory for `waitMs` by inventing an index.
+    const startMs = clock.monotonicMs();
+    host.linearizable(
+      () => (this.#currentMs = startMs),
+      () => {},
+    );
   }
 
   /**
-   * Resolves the waiters of a token once it is assigned, its entry is applied without it, or they time out.
+   * Resolves the waiters of a token once it is assigned, it cannot have been issued, or they time out.
    */
   #resolveWaiters(name: string): void {
     const waiters = this.#waiters.get(name);
     if (!waiters) return;
     const nowMs = this.#options.clock.monotonicMs();
     const applied = this.#options.host.appliedIndex();
-    const remaining = waiters.filter(({ index, authRevision, untilMs, resolve }) => {
+    const remaining = waiters.filter(({ index, authRevision, sinceMs, resolve }) => {
       const identity = this.#lookUp(name, authRevision);
-      const isDone = identity !== undefined || index <= applied || nowMs >= untilMs;
+      const isInvalid = index <= applied || sinceMs < this.#currentMs;
+      const isDone = identity !== undefined || isInvalid || nowMs >= sinceMs + waitMs;
       if (isDone) resolve(identity);
       return !isDone;
     });
