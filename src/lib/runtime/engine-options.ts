@@ -1,5 +1,5 @@
 /**
- * Tunes JavaScriptCore for a long-running server on a small host. The engine reads its options from the
+ * Tunes JavaScriptCore and its allocator for a long-running server on a small host. The engine reads its options from the
  * environment before any JavaScript runs, and Bun cannot embed them in a binary. The server therefore sets the
  * variables and executes itself again. A running process has no equivalent: `Bun.unsafe.setJITPolicy` delays only
  * the two lower tiers, and `noFTL` is permanent and cannot reach private methods.
@@ -7,12 +7,14 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { openLibc } from "./libc.ts";
 
-/** The defaults of the variables. Bun exits on an unknown option, which the `compiled` suite would detect. */
+/** The defaults of the variables. Bun exits on an unknown `BUN_JSC_` option, which the `compiled` suite would detect. */
 export const engineOptions: Readonly<Record<string, string>> = {
   // The last compiler tier costs more than it saves, except in the most frequently run functions.
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "2000000",
   // Collect when the heap has doubled. By default it triples on a host with 16 GiB or more.
   BUN_JSC_heapGrowthMaxIncrease: "1",
+  // By default, the allocator keeps 4 MiB of large free blocks resident.
+  MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
 };
 
 /** Bun stores the modules of a compiled binary in this virtual directory. */

@@ -15,6 +15,7 @@ async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.P
   let usedMiB = liveMiB;
   const memory = {
     anonymousBytes: () => usedMiB * MiB,
+    delayCompilation: () => {},
     collectSoon: () => void result.concurrent++,
     collectNow: () => {
       result.blocking++;
@@ -37,6 +38,28 @@ describe("collectUnderPressure", () => {
   it("does nothing below the threshold, and does not block just above it", async () => {
     assert.deepEqual(await simulate(79, 0), { concurrent: 0, blocking: 0, peakMiB: 79 });
     assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
+  });
+
+  it("delays compilation only while memory is above the threshold", async () => {
+    const clock = new FakeClock();
+    let [usedMiB, isDelayed] = [0, false];
+    const memory = {
+      anonymousBytes: () => usedMiB * MiB,
+      collectSoon() {},
+      collectNow() {},
+      delayCompilation: (value: boolean) => (isDelayed = value),
+    };
+    const running = collectUnderPressure(
+      { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB },
+      memory,
+      clock,
+    );
+    for (usedMiB of [79, 81, 79, 120]) {
+      await clock.advance(100);
+      assert.equal(isDelayed, usedMiB > 80, `${usedMiB} MiB`);
+    }
+    running.stop();
+    assert.equal(isDelayed, false);
   });
 
   it("does not repeat a collection while memory stays constant", async () => {

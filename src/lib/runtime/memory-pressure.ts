@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import type { Clock } from "../clock.ts";
-import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
+import { canCollect, collectNow, collectSoon, delayCompilation } from "./release-memory.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;
@@ -28,11 +28,12 @@ export interface ProcessMemory {
   anonymousBytes(): number;
   collectSoon(): void;
   collectNow(): void;
+  delayCompilation(isDelayed: boolean): void;
 }
 
 /** This process's memory, or undefined if the runtime cannot force a collection. */
 export const processMemory: ProcessMemory | undefined = canCollect
-  ? { anonymousBytes, collectSoon, collectNow }
+  ? { anonymousBytes, collectSoon, collectNow, delayCompilation }
   : undefined;
 
 /** The polls of the running `collectUnderPressure` calls. */
@@ -65,6 +66,7 @@ export function collectUnderPressure(
     timer.cancel();
     const usedBytes = memory.anonymousBytes();
     const startMs = clock.monotonicMs();
+    memory.delayCompilation(usedBytes > collectAboveBytes);
     lowestBytes = Math.min(lowestBytes, usedBytes);
     blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
     const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
@@ -87,6 +89,7 @@ export function collectUnderPressure(
     stop() {
       polls.delete(poll);
       timer.cancel();
+      memory.delayCompilation(false);
     },
   };
 }

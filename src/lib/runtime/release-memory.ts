@@ -6,6 +6,7 @@
 
 interface Collector {
   gc(force: boolean): unknown;
+  readonly unsafe: { setJITPolicy?(scale: number): void };
 }
 
 const collector = (globalThis as { Bun?: Collector }).Bun;
@@ -20,6 +21,14 @@ export function collectNow(): void {
 /** Requests a collection without blocking. */
 export function collectSoon(): void {
   collector?.gc(false);
+}
+
+/**
+ * While delayed, a function must run 30 times as often before it is compiled. Varied load otherwise compiles thousands of
+ * functions that are only warm, and no collection frees their code.
+ */
+export function delayCompilation(isDelayed: boolean): void {
+  collector?.unsafe.setJITPolicy?.(isDelayed ? 30 : 1);
 }
 
 /**

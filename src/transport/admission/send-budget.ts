@@ -3,6 +3,7 @@
  * add more. docs/operations/memory.md states the rules. backpressure.ts applies them to calls.
  */
 import type { Clock } from "../../lib/clock.ts";
+import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
 
 const MiB = 1024 * 1024;
@@ -114,6 +115,7 @@ export class ReadReservation {
   }
 
   add(bytes: number): void {
+    noteGarbage(bytes);
     this.bytes += bytes;
     this.#charged?.changeReserved(bytes);
   }

@@ -1,3 +1,4 @@
+import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { Account } from "../admission/account.ts";
 import type { Reread } from "../grpc.ts";
@@ -85,6 +86,7 @@ export class SpilledResponse {
     const batch = step.value ?? new Uint8Array(0);
     const bytes = batch.subarray(Math.min(this.#sentBytes - this.#readBytes, batch.length));
     this.#readBytes += batch.length;
+    noteGarbage(batch.length);
     if (step.done || this.#readBytes > this.#totalBytes) throw new Error("the response has changed");
     this.#sentBytes += bytes.length;
     const isLast = this.#sentBytes === this.#totalBytes;
