@@ -64,9 +64,10 @@ export function runsOn(runtime: string, file: string): boolean {
 const batchFilesMax = 12;
 /**
  * A top-level hook would also apply to other files' tests, those would start during a top-level `await`, and their memory
- * would be part of a measurement.
+ * would be part of a measurement. Node starts the first tests while it still loads files, which would see a changed environment.
  */
-const needsOwnProcess = /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b|heapSnapshot|memoryUsage/m;
+const needsOwnProcess =
+  /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b|heapSnapshot|memoryUsage|process\.(env\S* = |chdir)/m;
 
 /**
  * Groups neighbouring files to run in one process, because loading the modules takes longer than most files' tests.
