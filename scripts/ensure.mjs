@@ -3,7 +3,7 @@
 // the dependencies.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, statSync } from "node:fs";
+import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -34,6 +34,9 @@ if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).m
   console.error(code === 0 ? ` done in ${Math.round((Date.now() - startedMs) / 1000)} s` : " failed");
   if (code !== 0) process.exit(code);
 }
+
+// Git leaves ignored files behind when their directory moves, and these would fail lint and test/tidy.
+for (const name of ["console-assets.ts", "plain.ts"]) rmSync(join(root, "src", "gen", name), { force: true });
 
 const bun = join(root, "node_modules", "bun", "bin", "bun.exe"); // the same name on every platform
 for (const script of ["api-types.ts", "console.ts"]) {
