@@ -1,7 +1,7 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
-import { restartWithEngineOptions } from "../lib/runtime/engine-options.ts";
+import { delayJit, restartWithEngineOptions } from "../lib/runtime/engine-options.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
@@ -34,6 +34,7 @@ async function start(argList: readonly string[]): Promise<number> {
     return runCommand(gatewayCommands, ["gateway", ...args], output, { helpFooter: "" });
   }
   if (name === "ctl") {
+    delayJit();
     const { runCtl } = await import("./etcdctl/main.ts");
     const { processIo } = await import("./etcdctl/io.ts");
     const io = processIo();

@@ -17,6 +17,14 @@ export const engineOptions: Readonly<Record<string, string>> = {
   MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
 };
 
+/**
+ * For short commands on Bun: code is compiled only after 30 times as many runs as usual. Compiling the code that loads the protobuf
+ * descriptors would double the CPU time of `etcdctl get`. The loops of a long command still reach the threshold.
+ */
+export function delayJit(): void {
+  (globalThis as { Bun?: { unsafe: { setJITPolicy?(scale: number): void } } }).Bun?.unsafe.setJITPolicy?.(30);
+}
+
 /** Bun stores the modules of a compiled binary in this virtual directory. */
 const isCompiled = import.meta.url.startsWith("file:///$bunfs/");
 
