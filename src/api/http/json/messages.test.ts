@@ -23,6 +23,7 @@ import {
 import { randomMessage } from "../../../codec/testing/random-message.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { finish } from "../../../lib/steps.ts";
+import { parseInSteps } from "./parse-in-steps.ts";
 import { parseDocument } from "./requests.ts";
 import { writeMessage } from "./responses.ts";
 import { ValueSplitter } from "./value-splitter.ts";
@@ -165,6 +166,52 @@ describe("JSON transcoding", () => {
     for (; !step.done; step = steps.next()) count++;
     assert.ok(count > 20, `${count} steps`);
     assert.equal(fromBinary(TxnRequestSchema, step.value).success.length, 5_000);
+  });
+
+  it("passes a request with many values to JSON.parse in batches", () => {
+    const unknown = Array.from({ length: 10_000 }, (_, i) => `"x${i}":1`);
+    const filters = Array.from({ length: 20_000 }, (_, i) => (i % 3 === 0 ? 0 : 1));
+    const json = `{"create_request":{${unknown},"filters":[${filters}],"watch_id":9007199254740993}}`;
+    const original = JSON.parse;
+    let longest = 0;
+    JSON.parse = (text, reviver) => {
+      longest = Math.max(longest, text.length);
+      return original(text, reviver);
+    };
+    try {
+      const { requestUnion } = fromBinary(WatchRequestSchema, finish(parse(WatchRequestSchema, json)));
+      const expected = create(pb.WatchCreateRequestSchema, { filters, watchId: 2n ** 53n + 1n });
+      assert.deepEqual(requestUnion.value, expected);
+    } finally {
+      JSON.parse = original;
+    }
+    assert.ok(longest < 40_000, `${longest} characters`);
+  });
+
+  it("accepts and rejects the same text in batches as JSON.parse does at once", () => {
+    const seed = 11;
+    const prng = new Prng(seed);
+    const valid =
+      '{"a":[1,[ ],{"b":"]\\",","__proto__":[2,{}]},[[3,4],5]],"7":{"c":null,"c":[true]},"d":{  }}';
+    const outcome = (run: () => unknown) => {
+      try {
+        return JSON.stringify(run());
+      } catch {
+        return "invalid";
+      }
+    };
+    for (let round = 0; round < 3_000; round++) {
+      const at = 1 + prng.below(valid.length - 2);
+      const inserted = ["", ",", " ", "[]", "[0,0]", "]", "}", ":", "1"][prng.below(9)];
+      const mutated = valid.slice(0, at) + inserted + valid.slice(at + prng.below(2));
+      const splitter = new ValueSplitter(1_000);
+      const text = new TextDecoder().decode(splitter.push(encode(mutated)).next().value?.bytes);
+      assert.equal(
+        outcome(() => finish(parseInSteps(text, JSON.parse, 1 + prng.below(12)))),
+        outcome(() => JSON.parse(text)),
+        `seed ${seed}: ${text}`,
+      );
+    }
   });
 
   it("rejects a very long number quickly", () => {

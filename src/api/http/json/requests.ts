@@ -14,6 +14,7 @@ import {
 import { reflect } from "@bufbuild/protobuf/reflect";
 import { FieldWriter } from "../../../codec/field-writer.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
+import { parseInSteps } from "./parse-in-steps.ts";
 import { invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
 
 /** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
@@ -22,6 +23,7 @@ export type BytesOf = (text: string) => Uint8Array | undefined;
 /** Converting a request of up to this size takes a few milliseconds at most. */
 const singleStepBytesMax = 8 * 1024;
 const messagesPerStep = 256;
+const valuesPerStep = 2048;
 
 /**
  * Maximum size in bytes of a JSON request, given the limit for its protobuf form. The margin covers base64
@@ -71,8 +73,8 @@ export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromB
   const conversion = new Conversion(bytesOf);
   try {
     const text = utf8.decode(json.bytes);
-    const hasLongNumber = /[:,[\s]-?[\d.]{16}/.test(text);
-    yield* conversion.message(desc, JSON.parse(text, hasLongNumber ? keepPrecision : undefined));
+    const isLong = json.valueCount > valuesPerStep;
+    yield* conversion.message(desc, isLong ? yield* parseInSteps(text, parseExactly) : parseExactly(text));
   } catch (error) {
     throw invalidJson((error as Error).message);
   }
@@ -82,11 +84,16 @@ export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromB
   return yield* conversion.writer.finish();
 }
 
+const parseExactly = (text: string): unknown =>
+  JSON.parse(text, /[:,[\s]-?[\d.]{16}/.test(text) ? keepPrecision : undefined);
+
 /** A reviver that reads a number from its source text if a double may be too narrow for it. */
 function keepPrecision(_name: string, value: unknown, context?: { source: string }): unknown {
   if (typeof value !== "number" || context!.source.length < 16) return value;
   return integerOf(context!.source) ?? Number.NaN;
 }
+
+const lenient = { ignoreUnknownFields: true };
 
 /** Passes one message at a time to the library, which cannot pause within a call. */
 class Conversion {
@@ -107,9 +114,10 @@ class Conversion {
     // Nested messages are left empty here, so that the library still checks lists and oneofs.
     const shallow: Record<string, unknown> = {};
     const nested = new Map<DescField, unknown[]>();
-    for (const [name, value] of Object.entries(json)) {
+    for (const name of Object.keys(json)) {
+      const value = (json as Record<string, unknown>)[name];
       const field = desc.fields.find((field) => field.name === name || field.jsonName === name);
-      this.memberCount++;
+      if (++this.memberCount % valuesPerStep === 0) yield;
       if (field === undefined) this.hasUnknownFields = true;
       else if (value === null) {
         // Unlike protojson, the library would count null as the oneof's value.
@@ -117,10 +125,16 @@ class Conversion {
       } else if (field.message !== undefined) {
         nested.set(field, Array.isArray(value) ? value : [value]);
         shallow[name] = Array.isArray(value) ? [] : {};
-      } else if (Array.isArray(value)) shallow[name] = value.map((item) => this.#scalar(field, item));
-      else shallow[name] = this.#scalar(field, value);
+      } else if (Array.isArray(value)) {
+        shallow[name] = [];
+        for (let at = 0; at < value.length; at += valuesPerStep) {
+          if (at > 0) yield;
+          const items = value.slice(at, at + valuesPerStep).map((item) => this.#scalar(field, item));
+          this.writer.fields(toBinary(desc, fromJson(desc, { [name]: items as JsonValue }, lenient)));
+        }
+      } else shallow[name] = this.#scalar(field, value);
     }
-    const message = fromJson(desc, shallow as JsonValue, { ignoreUnknownFields: true });
+    const message = fromJson(desc, shallow as JsonValue, lenient);
     for (const field of nested.keys()) reflect(desc, message).clear(field);
     this.writer.fields(toBinary(desc, message));
     for (const [field, items] of nested) {

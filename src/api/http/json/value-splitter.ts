@@ -30,6 +30,7 @@ export interface JsonText {
   readonly bytes: Uint8Array;
   /** The number of object members at any depth, including the duplicates that `JSON.parse` discards. */
   readonly memberCount: number;
+  readonly valueCount: number;
 }
 
 export class ValueSplitter {
@@ -109,7 +110,7 @@ export class ValueSplitter {
 
   #take(): JsonText {
     const bytes = this.#buffered.length === 1 ? this.#buffered[0]! : Buffer.concat(this.#buffered);
-    const text = { bytes, memberCount: this.#memberCount };
+    const text = { bytes, memberCount: this.#memberCount, valueCount: this.#valueCount };
     this.#buffered = [];
     this.#bufferedBytes = 0;
     this.#memberCount = 0;
