@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../testing/fake-clock.ts";
-import { collectUnderPressure } from "./memory-pressure.ts";
+import { collectUnderPressure, noteGarbage } from "./memory-pressure.ts";
 
 const MiB = 1024 * 1024;
 
@@ -69,6 +69,30 @@ describe("collectUnderPressure", () => {
   it("blocks for at most half of the time if collections free little", async () => {
     const { blocking } = await simulate(120, 5, 1);
     assert.ok(blocking >= 20 && blocking <= 26, `${blocking} collections`);
+  });
+
+  it("collects a burst of garbage at once even if the last collection freed nothing", async () => {
+    const clock = new FakeClock();
+    let usedMiB = 115;
+    const memory = {
+      anonymousBytes: () => usedMiB * MiB,
+      collectSoon() {},
+      collectNow() {
+        usedMiB = 115;
+        clock.pause(50);
+      },
+      delayCompilation() {},
+    };
+    const running = collectUnderPressure(
+      { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB },
+      memory,
+      clock,
+    );
+    await clock.advance(10);
+    usedMiB += 10;
+    noteGarbage(10 * MiB);
+    running.stop();
+    assert.equal(usedMiB, 115);
   });
 
   it("rarely blocks for a trickle of garbage on top of much live data", async () => {

@@ -16,6 +16,8 @@ const growthFraction = 1 / 64;
 const effectiveFraction = 1 / 16;
 /** Blocking collections that are not effective take at most this fraction of the time. */
 const blockingFractionMax = 1 / 2;
+/** They may run ahead of that schedule by this much, because a burst of garbage can follow a collection that found none. */
+const creditMs = 200;
 
 export interface PressureLimits {
   readonly limitBytes: number;
@@ -57,7 +59,7 @@ export function collectUnderPressure(
 ): { stop(): void } {
   const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
   let blockAboveBytes = thresholdOver(collectAboveBytes);
-  let blockFromMs = 0;
+  let blockFromMs = Number.NEGATIVE_INFINITY;
   /** The lowest use since the last collection. */
   let lowestBytes = 0;
   let timer = clock.after(pollIntervalMsMin, poll);
@@ -77,7 +79,8 @@ export function collectUnderPressure(
       blockAboveBytes = thresholdOver(Math.min(Math.max(collectAboveBytes, lowestBytes), limitBytes));
       // After an effective collection, a delay would only let new garbage exceed the limit.
       const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;
-      if (!isEffective) blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
+      const costMs = (clock.monotonicMs() - startMs) / blockingFractionMax;
+      if (!isEffective) blockFromMs = Math.max(blockFromMs, startMs - creditMs) + costMs;
     } else if (hasGrown && usedBytes > collectAboveBytes) {
       lowestBytes = usedBytes;
       memory.collectSoon();

@@ -93,7 +93,7 @@ describe("a connection that has used up its share", () => {
           client.call(id, "/test.Echo/Wait", padding);
           await client.sync();
         }
-        // Of 150 heads of 15 kB, 50 fit. At 1.6 MB per second, the others take 0.9 s.
+        // Of 150 heads of 15 kB, 50 fit. At 1.6 MB per second, the rest take 0.9 s.
         assert.ok(performance.now() - startMs > 400);
       },
       options,
