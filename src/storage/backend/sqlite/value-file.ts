@@ -9,6 +9,7 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
+import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
 import type { ValueDigest } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import type { LogRow } from "./schema.ts";
@@ -79,6 +80,7 @@ export class ValueReader {
   valueOf({ seq, value }: Pick<LogRow, "seq" | "value">): Uint8Array {
     if (typeof value !== "string") return value;
     const reference = parseReference(value);
+    noteGarbage(reference.valueBytes);
     const bytes = new Uint8Array(reference.valueBytes);
     if (this.read(reference.extents, bytes) && crc32(bytes) === reference.crc32) return bytes;
     throw new BackendCorruptError(this.#path, `row ${seq} of log`, "a value fails its checksum");
