@@ -27,7 +27,7 @@ const reservedShares = { first: 3 / 8, small: 1 / 4, further: 1 / 6 };
  */
 const heldShares = { throttle: 1 / 8, reject: 3 / 4, relieved: 7 / 8 };
 /** Reservations, throttling and windows use at most this much of a larger budget. The rest is for streams and watchers. */
-const messageBytesMax = 512 * KiB * KiB;
+const messageBytesMax = 768 * KiB * KiB;
 /** A connection whose messages hold no more than this is never throttled. */
 const throttleExemptBytes = 16 * KiB;
 /** The smallest fair share: one message that waits for its reservation, and a few calls. */
