@@ -7,6 +7,11 @@ import { readCatalog } from "../../../backup/catalog.ts";
 import { EntriesWriter } from "../../../backup/entries-file.ts";
 import { formatName, parseName } from "../../../backup/names.ts";
 import { CorruptSnapshotError } from "../../../backup/read-snapshot.ts";
+import {
+  type BackupRestoreOptions,
+  type Restored,
+  restoreBackup,
+} from "../../../backup/restore/restore-backup.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../../codec/lease.ts";
 import { encode } from "../../../codec/messages.ts";
@@ -17,7 +22,6 @@ import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { openStopped } from "../../../server/datadir/open-stopped.ts";
 import { MvccStore } from "../../../state/mvcc/store.ts";
 import { requestKinds } from "../../../state/requests/all-kinds.ts";
-import { type BackupRestoreOptions, type Restored, restoreBackup } from "./restore-backup.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
 import { verifyBackup } from "./verify-backup.ts";
 

@@ -2,6 +2,7 @@
 import { stat } from "node:fs/promises";
 import { openTarget } from "../../../backup/open-target.ts";
 import { type Goal, timeText } from "../../../backup/plan-restore.ts";
+import { type Restored, restoreBackup, restoreStore } from "../../../backup/restore/restore-backup.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
@@ -10,7 +11,6 @@ import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
-import { type Restored, restoreBackup, restoreStore } from "./restore-backup.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed

@@ -1,39 +1,33 @@
 /** Restores any recovery point in a backup. */
 import { rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
-import { checkpointFileName, encodeCheckpoint } from "../../../backup/checkpoint.ts";
-import type { History } from "../../../backup/histories.ts";
-import {
-  type Goal,
-  gapAfter,
-  planRestore,
-  type RestorePlan,
-  strandedAfter,
-} from "../../../backup/plan-restore.ts";
-import type { SnapshotFile } from "../../../backup/read-files.ts";
-import type { BackupTarget } from "../../../backup/target.ts";
-import { withFullTtl } from "../../../codec/lease-row.ts";
-import type { LogPosition } from "../../../codec/raftpb/entry.ts";
-import type { RaftIndex, Revision } from "../../../lib/ids.ts";
-import type { Logger } from "../../../lib/logger.ts";
-import { nodeDisk } from "../../../lib/runtime/disk.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
-import { Replay } from "../../../replication/raft/replay.ts";
-import { idsAfter } from "../../../replication/shared/members.ts";
-import { createBackendFromFile, syncFiles } from "../../../server/datadir/create-backend.ts";
+import { withFullTtl } from "../../codec/lease-row.ts";
+import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import type { RaftIndex, Revision } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { Replay } from "../../replication/raft/replay.ts";
+import { idsAfter } from "../../replication/shared/members.ts";
+import { createBackendFromFile, syncFiles } from "../../server/datadir/create-backend.ts";
 import {
   clusterRows,
   createMemberDir,
   type NewCluster,
   type NewMemberOptions,
-} from "../../../server/datadir/new-member.ts";
-import { leaseBucket } from "../../../state/lease/lessor.ts";
-import { membershipBuckets } from "../../../state/membership/cluster.ts";
-import { bumpedTo } from "../../../state/snapshot/file-rows.ts";
-import type { Backend, MetaChange } from "../../../storage/backend/backend.ts";
-import { openBackend } from "../../../storage/backend/open.ts";
-import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+} from "../../server/datadir/new-member.ts";
+import { leaseBucket } from "../../state/lease/lessor.ts";
+import { membershipBuckets } from "../../state/membership/cluster.ts";
+import { bumpedTo } from "../../state/snapshot/file-rows.ts";
+import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
+import { openBackend } from "../../storage/backend/open.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../catalog.ts";
+import { checkpointFileName, encodeCheckpoint } from "../checkpoint.ts";
+import type { History } from "../histories.ts";
+import { type Goal, gapAfter, planRestore, type RestorePlan, strandedAfter } from "../plan-restore.ts";
+import type { SnapshotFile } from "../read-files.ts";
+import type { BackupTarget } from "../target.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 

@@ -1,11 +1,12 @@
 /** Downloads the snapshot from which a restore starts. */
-import type { RestorePlan } from "../../../backup/plan-restore.ts";
-import { confirmFile, type SnapshotFile } from "../../../backup/read-files.ts";
-import { CorruptSnapshotError, readSnapshot } from "../../../backup/read-snapshot.ts";
-import { type BackupTarget, BackupTargetError } from "../../../backup/target.ts";
-import type { Logger } from "../../../lib/logger.ts";
-import { nodeDisk } from "../../../lib/runtime/disk.ts";
-import { BlockChecksums } from "../../../storage/bbolt/block-checksums.ts";
+
+import type { Logger } from "../../lib/logger.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
+import type { RestorePlan } from "../plan-restore.ts";
+import { confirmFile, type SnapshotFile } from "../read-files.ts";
+import { CorruptSnapshotError, readSnapshot } from "../read-snapshot.ts";
+import { type BackupTarget, BackupTargetError } from "../target.ts";
 
 /**
  * Writes the plan's best readable snapshot to `path` and returns it. If a snapshot is corrupt, missing,

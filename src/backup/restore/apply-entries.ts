@@ -1,10 +1,20 @@
 /**
  * Advances a backend from a snapshot to the requested recovery point by applying the backup's log entries.
  */
-import { EntriesFileError } from "../../../backup/entries-file.ts";
-import { sourcesAfter } from "../../../backup/histories.ts";
-import type { RecoveryPoint } from "../../../backup/names.ts";
-import type { Goal, RestorePlan } from "../../../backup/plan-restore.ts";
+
+import { DecodeError } from "../../codec/protowire-read.ts";
+import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { collectNow } from "../../lib/runtime/release-memory.ts";
+import type { Replay } from "../../replication/raft/replay.ts";
+import { kindOf } from "../../state/requests/all-kinds.ts";
+import { textOf } from "../../state/requests/describe.ts";
+import { jumpKinds } from "../../state/requests/kv/revision-jump.ts";
+import type { RequestKind } from "../../state/requests/request-kind.ts";
+import { EntriesFileError } from "../entries-file.ts";
+import { sourcesAfter } from "../histories.ts";
+import type { RecoveryPoint } from "../names.ts";
+import type { Goal, RestorePlan } from "../plan-restore.ts";
 import {
   BadFileError,
   type LogFile,
@@ -12,17 +22,8 @@ import {
   readEntries,
   runAhead,
   type SnapshotFile,
-} from "../../../backup/read-files.ts";
-import { type BackupTarget, BackupTargetError } from "../../../backup/target.ts";
-import { DecodeError } from "../../../codec/protowire-read.ts";
-import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
-import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
-import { collectNow } from "../../../lib/runtime/release-memory.ts";
-import type { Replay } from "../../../replication/raft/replay.ts";
-import { kindOf } from "../../../state/requests/all-kinds.ts";
-import { textOf } from "../../../state/requests/describe.ts";
-import { jumpKinds } from "../../../state/requests/kv/revision-jump.ts";
-import type { RequestKind } from "../../../state/requests/request-kind.ts";
+} from "../read-files.ts";
+import { type BackupTarget, BackupTargetError } from "../target.ts";
 
 const garbageBytesMax = 32 * 1024 * 1024;
 
