@@ -9,6 +9,7 @@ import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../state/membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
+import type { WitnessControl } from "./raft/witness/store.ts";
 
 /** One member's handle on the log. It delivers every committed entry to the member's state machine, in order. */
 export interface ReplicatedLog {
@@ -40,6 +41,8 @@ export interface ReplicatedLog {
   /** Why this member cannot acknowledge new entries for now, and so is not ready. Undefined if it can. */
   readonly problem?: string | undefined;
   readonly dependency?: Dependency;
+  /** Undefined if this kind of log cannot have a witness. */
+  readonly witness?: WitnessControl;
 
   /** Starts replication and the calls to the listener. */
   start(): void;

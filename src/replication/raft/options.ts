@@ -16,6 +16,7 @@ import type {
   JoinResponse,
   MembershipAudit,
 } from "./auto/protocol.ts";
+import type { WitnessStore } from "./witness/store.ts";
 
 export interface RaftSettings extends Timing {
   readonly name: string;
@@ -44,6 +45,8 @@ export interface RaftEnvironment {
   readonly metrics: ServerMetrics;
   readonly diskSpace: DiskSpaceMonitor;
   readonly audit?: MembershipAudit | undefined;
+  /** `--witness`. The caller closes it after the log has stopped. */
+  readonly witnessStore?: WitnessStore | undefined;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
 }
