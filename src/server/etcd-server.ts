@@ -55,6 +55,9 @@ import { SpaceQuota } from "./propose/space-quota.ts";
 
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
 
+/** How long a member that cannot reach its leader delays the error "future revision". */
+const catchUpMsMax = 500;
+
 export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
@@ -298,6 +301,28 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const error = this.corruption.applyError;
     if (error === undefined) this.log.readIndex(ready, failed);
     else failed(error);
+  }
+
+  /**
+   * Calls `ready` once a local read at `revision` may start: synchronously, unless this member has not reached it. A client may
+   * have learned the revision from another member, so this one first catches up with the leader, for at most `catchUpMsMax`.
+   */
+  catchUpTo(revision: number, ready: () => void): void {
+    if (revision <= this.store.revision || !this.hasLeader) {
+      ready();
+      return;
+    }
+    // The log keeps `finish` until its own timeout, and must not keep the request with it.
+    let pending: (() => void) | undefined;
+    const finish = () => {
+      const run = pending;
+      pending = undefined;
+      timer.cancel();
+      run?.();
+    };
+    const timer = this.clock.after(catchUpMsMax, finish);
+    pending = ready;
+    this.linearizable(finish, finish);
   }
 
   runSteps<T>(

@@ -48,7 +48,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
         check(caller);
         streamRows(server, call, request, keepAuthorized(server, call, caller, check));
       });
-    if (request.serializable) start();
+    if (request.serializable) server.catchUpTo(request.revision, start);
     else server.linearizable(start, (error) => call.fail(error));
   });
 }

@@ -79,7 +79,7 @@ class RangeCall {
   }
 
   start(): void {
-    if (this.#request.serializable) this.#read();
+    if (this.#request.serializable) this.#server.catchUpTo(this.#request.revision, this.#read);
     else this.#server.linearizable(this.#read, this.#fail);
   }
 

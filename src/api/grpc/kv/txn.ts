@@ -62,7 +62,7 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
         failed: onDenied,
       });
     const read = () => withCaller(server, call, readFor, failed);
-    if (isSerializable(request)) read();
+    if (isSerializable(request)) server.catchUpTo(highestRevision(request), read);
     else server.linearizable(read, failed);
     return;
   }
@@ -166,6 +166,16 @@ function* readAllowed(
   const response = yield* server.store.readTxn(request, (bytes) => reservation.add(bytes));
   checkNotStale(server, caller);
   return response;
+}
+
+/** The highest revision that a range of either branch names, or 0. */
+function highestRevision(request: TxnRequest): number {
+  let highest = 0;
+  everyOp(request, (op) => {
+    if (op.kind === "range") highest = Math.max(highest, op.range.revision);
+    return true;
+  });
+  return highest;
 }
 
 const isRead = (op: RequestOp) => op.kind === "range";

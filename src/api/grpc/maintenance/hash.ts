@@ -29,7 +29,9 @@ export const hashKvMethod: RpcMethod<MaintenanceSource> = {
 
 function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages("HashKVRequest", "HashKVResponse", async (request, call) => {
-    const result = await stepped(server, call, server.hashes.keys(Number(request.revision)));
+    const revision = Number(request.revision);
+    await new Promise<void>((resolve) => server.catchUpTo(revision, resolve));
+    const result = await stepped(server, call, server.hashes.keys(revision));
     return {
       header: responseHeader(server, result.revision),
       hash: result.hash,
