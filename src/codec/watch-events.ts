@@ -13,13 +13,13 @@ const chunkBytes = 64 * 1024;
  * Maximum total size of the events in a response that spans several revisions. etcd's limit is 1,000
  * revisions of any size.
  */
-export const replayResponseBytesMax = 256 * 1024;
+const combinedBytesMax = 256 * 1024;
 
 export interface SplitOptions {
   /** Events before this revision are omitted. */
   readonly fromRevision: number;
   /** Revisions up to this one may share a response. Each later revision gets its own. */
-  readonly replayUpTo: number;
+  readonly combineUpTo: number;
   /** A revision with at least this many bytes of events is fragmented. Infinity disables fragmentation. */
   readonly fragmentBytes: number;
 }
@@ -101,30 +101,30 @@ export class EncodedEvents {
     const first = this.#revisions[0]?.revision ?? 0;
     // Normalized, so that options with the same effect share the cached result.
     const fromRevision = Math.max(options.fromRevision, first);
-    const replayUpTo = Math.min(Math.max(options.replayUpTo, first), this.lastRevision ?? 0);
+    const combineUpTo = Math.min(Math.max(options.combineUpTo, first), this.lastRevision ?? 0);
     const fragmentBytes = Math.min(options.fragmentBytes, this.byteLength + 1);
     const latest = this.#latest;
     const isCached =
       latest?.fromRevision === fromRevision &&
-      latest.replayUpTo === replayUpTo &&
+      latest.combineUpTo === combineUpTo &&
       latest.fragmentBytes === fragmentBytes;
     if (isCached) return latest.responses;
-    const responses = this.#split({ fromRevision, replayUpTo, fragmentBytes });
-    this.#latest = { fromRevision, replayUpTo, fragmentBytes, responses };
+    const responses = this.#split({ fromRevision, combineUpTo, fragmentBytes });
+    this.#latest = { fromRevision, combineUpTo, fragmentBytes, responses };
     return responses;
   }
 
-  #split({ fromRevision, replayUpTo, fragmentBytes }: SplitOptions): ResponseEvents[] {
+  #split({ fromRevision, combineUpTo, fragmentBytes }: SplitOptions): ResponseEvents[] {
     this.#closeChunk();
     const offsets = this.#offsets;
-    const replayBytes = Math.min(replayResponseBytesMax, fragmentBytes);
+    const combinedBytes = Math.min(combinedBytesMax, fragmentBytes);
     const responses: ResponseEvents[] = [];
     let start = 0;
     for (const [index, { revision, end }] of this.#revisions.entries()) {
       if (revision >= fromRevision) {
         const next = this.#revisions[index + 1];
-        const isReplay = next !== undefined && next.revision <= replayUpTo;
-        if (isReplay && offsets[next.end]! - offsets[start]! < replayBytes) continue;
+        const isCombined = next !== undefined && next.revision <= combineUpTo;
+        if (isCombined && offsets[next.end]! - offsets[start]! < combinedBytes) continue;
         const isFragmented = offsets[end]! - offsets[start]! >= fragmentBytes;
         for (let event = start + 1; isFragmented && event < end; event++) {
           if (offsets[event + 1]! - offsets[start]! + fragmentFlagBytes < fragmentBytes) continue;

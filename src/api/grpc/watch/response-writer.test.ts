@@ -68,7 +68,7 @@ function responsesTo(
   fragment: boolean,
 ): { sizes: number[]; sent: WatchResponse[] } {
   const { writer, sent, take } = callAccepting(Number.POSITIVE_INFINITY);
-  assert.equal(writer.events(watcher(5n, fragment), batchOf(valueBytes), 9 as Revision), true);
+  assert.equal(writer.events(watcher(5n, fragment), batchOf(valueBytes), 9 as Revision, false), true);
   return { sizes: sent.map(({ length }) => length), sent: take() };
 }
 
@@ -112,15 +112,15 @@ describe("A large revision", () => {
 
 describe("Events of several revisions", () => {
   /** Header revision and number of events of each response, for events at revisions 2, 2, 3, 4, 5 and 6. */
-  function boundaries(replayUpTo: number, valueBytes: number): number[][] {
+  function boundaries(isBehind: boolean, valueBytes: number): number[][] {
     const { writer, take } = callAccepting(Number.POSITIVE_INFINITY);
     const batch = batchOf(new Array(6).fill(valueBytes), (index) => Math.max(2, index + 1));
-    writer.events({ ...watcher(1n), replayUpTo }, batch, 9 as Revision);
+    writer.events(watcher(1n), batch, 9 as Revision, isBehind);
     return take().map(({ header, events }) => [Number(header!.revision), events.length]);
   }
 
   it("are sent one revision per response, with that revision in the header", () => {
-    assert.deepEqual(boundaries(0, 10), [
+    assert.deepEqual(boundaries(false, 10), [
       [2, 2],
       [3, 1],
       [4, 1],
@@ -129,14 +129,9 @@ describe("Events of several revisions", () => {
     ]);
   });
 
-  it("share a response only if they precede the watch, and only up to 256 KiB", () => {
-    assert.deepEqual(boundaries(9, 10), [[9, 6]]);
-    assert.deepEqual(boundaries(4, 10), [
-      [4, 4],
-      [5, 1],
-      [6, 1],
-    ]);
-    assert.deepEqual(boundaries(9, 100_000), [
+  it("share a response only if the watcher is behind, and only up to 256 KiB", () => {
+    assert.deepEqual(boundaries(true, 10), [[9, 6]]);
+    assert.deepEqual(boundaries(true, 100_000), [
       [2, 2],
       [4, 2],
       [9, 2],
@@ -151,7 +146,7 @@ describe("A watch stream whose client does not read", () => {
     const { call, writer, take } = callAccepting(1);
     const batch = batchOf([10]);
     const ids = () => take().map(({ watchId }) => watchId);
-    for (const id of [1n, 2n, 3n]) assert.equal(writer.events(watcher(id), batch, revision), false);
+    for (const id of [1n, 2n, 3n]) assert.equal(writer.events(watcher(id), batch, revision, false), false);
     writer.canceled(2n);
     assert.deepEqual(ids(), [1n]);
     call.capacity = 2;
@@ -163,7 +158,7 @@ describe("A watch stream whose client does not read", () => {
       take().map(({ watchId, canceled }) => [watchId, canceled]),
       [[2n, true]],
     );
-    assert.equal(writer.events(watcher(3n), batch, revision), false);
+    assert.equal(writer.events(watcher(3n), batch, revision, false), false);
     assert.deepEqual(ids(), [3n]);
   });
 
@@ -174,7 +169,7 @@ describe("A watch stream whose client does not read", () => {
       const sendBudget = server.open();
       call.peer = { sendBudget };
       (isOwn ? sendBudget : server.open()).changePending(usedBytes);
-      return writer.events({ ...watcher(1n), replayUpTo }, batchOf([valueBytes]), revision);
+      return writer.events({ ...watcher(1n), replayUpTo }, batchOf([valueBytes]), revision, false);
     };
     assert.equal(accepts(5000, 0, 999, true), true);
     assert.equal(accepts(5000, 0, 1000, true), false, "a quarter of the connection limit");
@@ -188,10 +183,10 @@ describe("A watch stream whose client does not read", () => {
     const { writer, bodies, call } = callAccepting(1);
     const batch = batchOf([100_000, 100_000]);
     assert.equal(writer.keeps(batch), false);
-    writer.events(watcher(1n), batch, revision);
+    writer.events(watcher(1n), batch, revision, false);
     assert.equal(writer.keeps(batch), true);
     assert.equal(writer.keeps(batchOf([100_000, 100_000])), false);
-    for (let id = 2n; id <= 200n; id++) writer.events(watcher(id), batch, revision);
+    for (let id = 2n; id <= 200n; id++) writer.events(watcher(id), batch, revision, false);
     call.capacity = Number.POSITIVE_INFINITY;
     assert.equal(writer.flush(), true);
     assert.equal(bodies.length, 200);

@@ -8,6 +8,7 @@ import {
   type WatchResponse,
 } from "../../../codec/watch.ts";
 import type { ResponseEvents } from "../../../codec/watch-events.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { EventBatch } from "../../../state/mvcc/watch/event-batch.ts";
 import { noWatchId, type WatcherInfo, type WatchSink } from "../../../state/mvcc/watch/types.ts";
@@ -37,7 +38,9 @@ export class WatchResponseWriter implements WatchSink {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
   readonly #onEnd: () => void;
+  readonly #onCapacity: () => void;
   readonly #sendBudget: StreamBudget;
+  #pauseTimer: Timer | undefined;
   /** The call's send buffer is above its high-water mark. */
   isFull = false;
   #queue: Output[] = [];
@@ -48,11 +51,12 @@ export class WatchResponseWriter implements WatchSink {
   #kept: EventBatch | undefined;
 
   /**
-   * `onCapacity` is called when the connection has send budget again after a capacity check failed, and `onEnd` before this
-   * writer fails the call.
+   * `onCapacity` is called when the connection has send budget again after a capacity check failed or a pause ends, and
+   * `onEnd` before this writer fails the call.
    */
   constructor(server: WatchService, call: GrpcCall, onCapacity: () => void, onEnd = () => {}) {
     this.#onEnd = onEnd;
+    this.#onCapacity = onCapacity;
     this.#server = server;
     this.#call = call;
     this.#sendBudget = new StreamBudget(call, onCapacity);
@@ -71,6 +75,11 @@ export class WatchResponseWriter implements WatchSink {
     return batch === this.#kept;
   }
 
+  pause(delayMs: number): void {
+    this.#pauseTimer?.cancel();
+    this.#pauseTimer = this.#server.clock.after(delayMs, this.#onCapacity);
+  }
+
   /** Writes queued responses after the call has drained. Returns false if they fill it again. */
   flush(): boolean {
     this.isFull = false;
@@ -83,6 +92,7 @@ export class WatchResponseWriter implements WatchSink {
   }
 
   close(): void {
+    this.#pauseTimer?.cancel();
     this.#queue = [];
     this.#kept = undefined;
   }
@@ -118,20 +128,15 @@ export class WatchResponseWriter implements WatchSink {
     return this.#notify({ watchId }, revision);
   }
 
-  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean {
+  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean {
     const { id: watchId, prevKv, fragment, replayUpTo } = watcher;
     const fragmentBytes = fragment ? this.#fragmentBytes(watchId, revision) : Number.POSITIVE_INFINITY;
-    const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, replayUpTo, fragmentBytes });
-    // As in etcd, the header of a new event has that event's revision, and the header of replayed events may have a later one.
+    const combineUpTo = isBehind ? revision : 0;
+    const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, combineUpTo, fragmentBytes });
     const last = responses.at(-1)!.revision;
     this.#sendBudget.isReplaying = last <= replayUpTo;
-    this.#send({
-      watchId,
-      responses,
-      lastRevision: last <= replayUpTo ? revision : last,
-      replayUpTo,
-      next: 0,
-    });
+    // As in etcd, a synced watcher's header has the event's revision, and that of a watcher that is behind may have a later one.
+    this.#send({ watchId, responses, lastRevision: isBehind ? revision : last, replayUpTo, next: 0 });
     if (this.isFull) this.#kept = batch;
     return !this.isFull;
   }

@@ -13,6 +13,7 @@ export type Received =
       readonly id: bigint;
       readonly events: readonly StoreEvent[];
       readonly revision: Revision;
+      readonly isBehind: boolean;
     }
   | { readonly kind: "progress"; readonly id: bigint; readonly revision: Revision }
   | { readonly kind: "compacted"; readonly id: bigint; readonly revision: Revision };
@@ -29,7 +30,7 @@ export function deliverAll(hub: WatchHub): void {
 export function wireOf(events: readonly StoreEvent[], withPrevKv: boolean): Uint8Array {
   const batch = new EventBatch(events);
   finish(batch.encode(withPrevKv));
-  const options = { fromRevision: 0, replayUpTo: 0, fragmentBytes: Number.POSITIVE_INFINITY };
+  const options = { fromRevision: 0, combineUpTo: 0, fragmentBytes: Number.POSITIVE_INFINITY };
   return concatBytes(
     batch
       .encoded(withPrevKv)!
@@ -44,11 +45,13 @@ export class RecordingSink implements WatchSink {
   capacity = Number.POSITIVE_INFINITY;
   /** Called with each response. */
   onReceived: (received: Received) => void = () => {};
+  /** If set, the hub pauses the stream when it is crowded. */
+  pause?: (delayMs: number) => void;
   #last: EventBatch | undefined;
 
-  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean {
+  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean {
     this.#last = batch;
-    return this.#take({ kind: "events", id: watcher.id, events: batch.events, revision });
+    return this.#take({ kind: "events", id: watcher.id, events: batch.events, revision, isBehind });
   }
 
   keeps(batch: EventBatch): boolean {

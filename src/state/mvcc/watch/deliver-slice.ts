@@ -26,6 +26,13 @@ const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
  * MiB.
  */
 const syncedPrevKvWeightMax = 32 * stepWeight;
+/**
+ * A stream is crowded if combining the revisions of one slice would save it more responses than this, beyond one per
+ * revision. etcd queues this many responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
+ */
+const crowdedAbove = 128;
+/** A crowded stream pauses for 1 ms per watcher of a revision, up to etcd's `watchResyncPeriod`. */
+const pauseMaxMs = 100;
 
 export interface SliceDelivery {
   readonly source: WatchSource;
@@ -49,7 +56,9 @@ export interface SliceDelivery {
 /** Advances `cursor` by one slice. Watchers may be added and removed between steps. */
 export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   const { source, cursor, isSynced } = delivery;
-  const slice = yield* source.changes(cursor.position, sliceRows, sliceBytes);
+  const from = cursor.position;
+  const lastRevision = source.revision;
+  const slice = yield* source.changes(from, sliceRows, sliceBytes);
   // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
   if (!isSynced && source.compactRevision > cursor.position + 1) return;
   cursor.position = slice.upTo;
@@ -61,6 +70,9 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   }
   if (!isSynced) cancelLost(delivery, slice);
   const matches = yield* match(delivery, slice);
+  /** The responses that combining revisions would save each stream. */
+  const savings = new Map<WatcherStream, number>();
+  const revisions = cursor.position - from;
   let weight = 0;
   for (const [group, matched] of matches) {
     for (const watcher of group.watchers) {
@@ -74,13 +86,31 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
         delivery.defer(watcher);
       } else {
         if (batch.encoded(watcher.prevKv) === undefined) yield* encodeFor(delivery, watcher, batch);
-        if (watcher.state !== "ended") send(delivery, watcher, batch);
+        let saved = batch.revisionCount - 1;
+        if (saved > 0) {
+          saved += savings.get(watcher.stream) ?? 0;
+          savings.set(watcher.stream, saved);
+        }
+        if (watcher.state !== "ended")
+          send(delivery, watcher, batch, !isSynced || saved > revisions + crowdedAbove);
         weight += batch.events.length;
       }
       if (++weight < stepWeight) continue;
       weight = 0;
       yield;
     }
+  }
+  if (cursor.position >= lastRevision) pauseCrowded(savings, revisions);
+}
+
+/** Lets revisions accumulate for crowded streams. A client spends far more time on a response than on an event. */
+function pauseCrowded(savings: ReadonlyMap<WatcherStream, number>, revisions: number): void {
+  for (const [stream, saved] of savings) {
+    // A progress request is served only while all watchers of its stream are synced.
+    if (saved <= revisions + crowdedAbove || stream.full || stream.progressWanted) continue;
+    if (stream.sink.pause === undefined) continue;
+    stream.full = true;
+    stream.sink.pause(Math.min(saved / revisions, pauseMaxMs));
   }
 }
 
@@ -166,12 +196,13 @@ function isFull(stream: WatcherStream): boolean {
   return stream.full;
 }
 
-function send({ cursor, sent }: SliceDelivery, watcher: StoreWatcher, batch: EventBatch): void {
+function send(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch, isBehind: boolean): void {
+  const { cursor, sent } = delivery;
   const { stream } = watcher;
   watcher.minRevision = (cursor.position + 1) as Revision;
   watcher.sentSinceTick = true;
   sent(batch.events.length);
-  if (!stream.sink.events(watcher, batch, cursor.position)) stream.full = true;
+  if (!stream.sink.events(watcher, batch, cursor.position, isBehind)) stream.full = true;
 }
 
 /** The events of the slice in one group's range, and their subsets for watchers with filters. */
@@ -182,10 +213,9 @@ class GroupMatch {
    * are not considered.
    */
   readonly #prevKvsFrom = { put: Number.POSITIVE_INFINITY, delete: Number.POSITIVE_INFINITY };
+  /** By first revision and filters. Undefined if there are no such events. */
+  #subsets: Map<number, EventBatch | undefined> | undefined;
   #all: EventBatch | undefined;
-  /** `null` until needed; undefined if there are no such events. */
-  #puts: EventBatch | undefined | null = null;
-  #deletes: EventBatch | undefined | null = null;
 
   constructor(group: WatcherGroup) {
     const from = this.#prevKvsFrom;
@@ -217,15 +247,12 @@ class GroupMatch {
   /** Returns the events that the watcher needs, or undefined if there are none. */
   batchFor(watcher: StoreWatcher): EventBatch | undefined {
     if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
-    if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));
-    if (watcher.unfiltered) return this.#unfiltered();
-    if (watcher.noPut && watcher.noDelete) return undefined;
-    if (watcher.noPut) {
-      if (this.#deletes === null) this.#deletes = this.#only((event) => event.kind === "delete");
-      return this.#deletes;
-    }
-    if (this.#puts === null) this.#puts = this.#only((event) => event.kind === "put");
-    return this.#puts;
+    const skipped = Math.max(0, watcher.minRevision - this.events[0]!.modRevision);
+    if (skipped === 0 && watcher.unfiltered) return this.#unfiltered();
+    const id = 4 * skipped + (watcher.noPut ? 2 : 0) + (watcher.noDelete ? 1 : 0);
+    this.#subsets ??= new Map();
+    if (!this.#subsets.has(id)) this.#subsets.set(id, this.#wantedBy(watcher));
+    return this.#subsets.get(id);
   }
 
   #unfiltered(): EventBatch {
@@ -233,8 +260,8 @@ class GroupMatch {
     return this.#all;
   }
 
-  #only(isWanted: (event: StoreEvent) => boolean): EventBatch | undefined {
-    const events = this.events.filter(isWanted);
+  #wantedBy(watcher: StoreWatcher): EventBatch | undefined {
+    const events = this.events.filter((event) => watcher.wants(event));
     if (events.length === this.events.length) return this.#unfiltered();
     return events.length === 0 ? undefined : new EventBatch(events);
   }

@@ -12,11 +12,15 @@ const keyBytesPerStep = 256 * 1024;
 export class EventBatch {
   /** The events in order; never empty. */
   readonly events: readonly StoreEvent[];
+  readonly revisionCount: number = 1;
   #plain: EncodedEvents | undefined;
   #withPrevKv: EncodedEvents | undefined;
 
   constructor(events: readonly StoreEvent[]) {
     this.events = events;
+    for (let index = 1; index < events.length; index++) {
+      if (events[index]!.modRevision !== events[index - 1]!.modRevision) this.revisionCount++;
+    }
   }
 
   /** Returns the encoded events, or undefined until `encode` has completed with the same argument. */

@@ -17,8 +17,7 @@ export interface WatcherInfo {
   readonly prevKv: boolean;
   /** A large revision is sent in fragments (WatchResponse.fragment). Otherwise a revision is never divided. */
   readonly fragment: boolean;
-  /** For a watcher that starts in the past, the store's revision at its creation; otherwise 0. Only revisions up to this
-   * one may share a response. */
+  /** For a watcher that starts in the past, the store's revision at its creation; otherwise 0. */
   readonly replayUpTo: number;
 }
 
@@ -38,9 +37,12 @@ export interface WatchSink {
   hasCapacity?(): boolean;
   /**
    * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
-   * batch goes to all watchers that want the same events, and is already encoded for this watcher.
+   * batch goes to all watchers that want the same events, and is already encoded for this watcher. Revisions may share a
+   * response only if the watcher `isBehind`.
    */
-  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean;
+  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean;
+  /** The hub treats the stream as full, so that revisions accumulate. The sink must call `drained` after `delayMs`. */
+  pause?(delayMs: number): void;
   /** Whether a full stream still accepts `batch`, because it already retains it for another watcher. */
   keeps?(batch: EventBatch): boolean;
   /**

@@ -83,6 +83,57 @@ describe("creating a watcher", () => {
   });
 });
 
+describe("combining revisions", () => {
+  /** Returns a function that delivers `revisions` puts to `watchers` watchers of one stream, and counts those that are behind. */
+  function crowd(watchers: number) {
+    const test = setUp();
+    const pauses: number[] = [];
+    test.sink.pause = (delayMs) => pauses.push(delayMs);
+    for (let i = 0; i < watchers; i++) test.watch("a");
+    const burst = (revisions: number) => {
+      for (let i = 0; i < revisions; i++) test.put("a", "1");
+      test.deliver();
+      const batches = test.sink.received.splice(0).filter((one) => one.kind === "events");
+      return { sent: batches.length, behind: batches.filter((one) => one.isBehind).length };
+    };
+    return { ...test, pauses, burst };
+  }
+
+  it("spares a single watcher in any burst, and any number of watchers of a single revision", () => {
+    for (const [watchers, revisions] of [
+      [1, 500],
+      [1000, 1],
+      [10, 10],
+    ] as const) {
+      const { burst, pauses } = crowd(watchers);
+      assert.deepEqual(burst(revisions), { sent: watchers, behind: 0 });
+      assert.deepEqual(pauses, []);
+    }
+  });
+
+  it("pauses a crowded stream until the writes slow down", () => {
+    const { burst, pauses, stream } = crowd(100);
+    assert.deepEqual(burst(10), { sent: 100, behind: 85 });
+    assert.deepEqual(burst(4), { sent: 0, behind: 0 });
+    stream.drained();
+    assert.deepEqual(burst(0), { sent: 100, behind: 100 });
+    stream.drained();
+    assert.deepEqual(burst(1), { sent: 100, behind: 0 });
+    assert.deepEqual(pauses, [90, 75]);
+  });
+
+  it("does not starve a progress request", () => {
+    const { burst, stream, put, deliver, sink } = crowd(100);
+    burst(10);
+    stream.requestProgress();
+    burst(10);
+    put("a", "1");
+    stream.drained();
+    deliver();
+    assert.equal(sink.take().at(-1), "-1: progress 22");
+  });
+});
+
 describe("events", () => {
   it("reach only the watchers of a matching key, range or open-ended range", () => {
     const { watch, put, remove, sink, deliver } = setUp();

@@ -71,7 +71,11 @@ export class Receiver {
   sendEvents({ header, events }: UpstreamResponse): void {
     const fragmentBytes = this.#wantsFragments ? fragmentBytesMax : Number.POSITIVE_INFINITY;
     const replayUpTo = this.#replayUpTo;
-    for (const response of events.split({ fromRevision: this.nextRevision, replayUpTo, fragmentBytes })) {
+    for (const response of events.split({
+      fromRevision: this.nextRevision,
+      combineUpTo: replayUpTo,
+      fragmentBytes,
+    })) {
       const { revision, parts, fragment } = response;
       if (!fragment) {
         this.nextRevision = revision + 1;
