@@ -1,8 +1,9 @@
 /** Compares the servers on application workloads, and etclite's client protocols with each other. */
 import { table } from "../test/framework/table.ts";
-import { type Context, orderForRound, type Shape, type Subject } from "./context.ts";
+import { type Column, compare, describeSettings } from "./comparison.ts";
+import type { Context, Subject } from "./context.ts";
 import { type Measurement, measure, shapes } from "./deployment.ts";
-import { format, type Metric, type Results } from "./results.ts";
+import { format, type Metric } from "./results.ts";
 
 /** The workloads of `load application` that both servers support. */
 export const applicationNames: readonly string[] = [
@@ -10,130 +11,43 @@ export const applicationNames: readonly string[] = [
   ...["watch-replay", "register", "mutex", "queue", "json-put", "json-get"],
 ];
 
-interface Column extends Metric {
-  readonly field: keyof Measurement;
-  /** The goal for the geometric mean. `goal` applies to each workload. */
-  readonly meanGoal?: Metric["goal"];
-}
+type Quantity = Column<keyof Measurement>;
 
-const throughput: Column = {
+const throughput: Quantity = {
   field: "operationsPerSecond",
   title: "throughput",
   unit: "1/s",
+  isHigherBetter: true,
   goal: { ratioMin: 1.1 },
-  meanGoal: { ratioMin: 1.5 },
+  meanGoal: { ratioMin: 2 },
 };
-const cpu: Column = {
+const cpu: Quantity = {
   field: "cpuMicros",
   title: "server CPU per operation",
   unit: "µs",
   digits: 1,
   meanGoal: { ratioMax: 0.5 },
 };
-const p99: Column = { field: "p99Ms", title: "p99 latency", unit: "ms", digits: 1, goal: { ratioMax: 1 } };
-const peakRss: Column = { field: "peakRssMiB", title: "peak RSS", unit: "MiB", goal: { ratioMax: 2 } };
+const p99: Quantity = { field: "p99Ms", title: "p99 latency", unit: "ms", digits: 1, goal: { ratioMax: 1 } };
+const peakRss: Quantity = { field: "peakRssMiB", title: "peak RSS", unit: "MiB", goal: { ratioMax: 2 } };
 const columns = [throughput, cpu, p99, peakRss];
 
-const jsonCpuGoal = { ratioMax: 0.35 };
-const meanRow = "geometric mean";
-
-function metricOf(shape: Shape, row: string, { field, meanGoal, ...column }: Column): Metric {
-  const isJsonCpu = field === cpu.field && row.startsWith("json-");
-  const goal = row === meanRow ? meanGoal : isJsonCpu ? jsonCpuGoal : column.goal;
-  return { ...column, title: `${row}, ${shape.title}, ${column.title}`, goal, hasOwnTable: true };
+export function applications(context: Context): Promise<void> {
+  const { workloads, shapes: chosen = [shapes.cluster] } = context.applications;
+  const comparisons = chosen.map((shape) => ({
+    title: `Warm servers: ${shape.title}`,
+    settings: describeRun(context),
+    workloads: workloads.filter((name) => applicationNames.includes(name)),
+    columns,
+    measure: (subject: Subject, workload: string) => measure(context, subject, shape, workload),
+  }));
+  return compare(context, comparisons);
 }
 
-export async function applications(context: Context): Promise<void> {
-  const { results, rounds, subjects } = context;
-  const failures: unknown[] = [];
-  for (const shape of context.applications.shapes) {
-    const completed: string[] = [];
-    for (const workload of context.applications.workloads) {
-      try {
-        for (let round = 0; round < rounds; round++) {
-          for (const subject of orderForRound(context, round)) {
-            const measured = await measure(context, subject, shape, workload);
-            for (const column of columns) {
-              results.add(metricOf(shape, workload, column), subject.name, measured[column.field]);
-            }
-          }
-        }
-        completed.push(workload);
-      } catch (error) {
-        failures.push(error);
-      }
-    }
-    if (completed.length === 0) continue;
-    for (const subject of subjects) addMeans(results, subject, shape, completed);
-    results.addSection(report(context, shape, completed));
-  }
-  if (failures.length > 0) throw new Error(failures.join("\n"));
-}
-
-/** The ratio of two subjects' geometric means equals the geometric mean of their ratios. */
-function addMeans(results: Results, { name }: Subject, shape: Shape, workloads: readonly string[]): void {
-  for (const column of columns) {
-    const medians = workloads.map(
-      (workload) => results.median(metricOf(shape, workload, column).title, name)!,
-    );
-    const logSum = medians.reduce((sum, median) => sum + Math.log(median), 0);
-    results.add(metricOf(shape, meanRow, column), name, Math.exp(logSum / medians.length));
-  }
-}
-
-function report(context: Context, shape: Shape, completed: readonly string[]): string {
-  const { results, subjects } = context;
-  const isCompared = subjects.length > 1;
-  const cellsOf = (row: string, column: Column): string[] => {
-    const metric = metricOf(shape, row, column);
-    const medians = subjects.map(({ name }) => format(results.median(metric.title, name)!, metric));
-    if (!isCompared) return medians;
-    return [row === meanRow ? "" : medians.join(" → "), results.ratio(metric)?.toFixed(2) ?? ""];
-  };
-  const head = columns.flatMap(({ title, unit }) => [`${title}, ${unit}`, ...(isCompared ? ["ratio"] : [])]);
-  const rows = [...completed, meanRow].map((row) => [
-    row,
-    ...columns.flatMap((column) => cellsOf(row, column)),
-  ]);
-  const failed = context.applications.workloads.filter((workload) => !completed.includes(workload));
-  const { baseline } = results;
-  return [
-    `### Applications: ${shape.title}`,
-    describeRun(context, shape),
-    isCompared ? `Values are ${baseline} → etclite, and ratios are etclite / ${baseline}.` : [],
-    table(["workload", ...head], rows),
-    failed.length > 0 ? `**Failed, and excluded from the means:** ${failed.join(", ")}.` : [],
-    isCompared ? listLosses(results, shape, completed) : [],
-  ]
-    .flat()
-    .join("\n\n");
-}
-
-/** Lists, for each column, the workloads on which the baseline is better, starting with its largest lead. */
-function listLosses(results: Results, shape: Shape, workloads: readonly string[]): string {
-  const lines = columns.map((column) => {
-    const losses = workloads
-      .map((workload) => {
-        const ratio = results.ratio(metricOf(shape, workload, column)) ?? 1;
-        return { text: `${workload} (${ratio.toFixed(2)})`, lead: column === throughput ? 1 / ratio : ratio };
-      })
-      .filter(({ lead }) => lead > 1)
-      .toSorted((a, b) => b.lead - a.lead);
-    return `- ${column.title}: ${losses.map(({ text }) => text).join(", ") || "none"}`;
-  });
-  return `Where ${results.baseline} wins:\n\n${lines.join("\n")}`;
-}
-
-function describeRun({ rounds, scale, applications: options }: Context, shape: Shape): string {
-  const settings = [
-    `Rounds: ${rounds}, each measuring ${options.seconds} s after ${options.warmUpSeconds} s of warm-up`,
-    scale !== 1 && `Preloaded keys: × ${scale}`,
-    options.valueScale !== 1 && `Value sizes: × ${options.valueScale}`,
-    shape.members > 1 && options.peerLatencyMs > 0 && `One-way peer latency: ${options.peerLatencyMs} ms`,
-    options.flags.length > 0 && `Flags: \`${options.flags.join(" ")}\``,
-    options.etcliteFlags.length > 0 && `Flags of etclite: \`${options.etcliteFlags.join(" ")}\``,
-  ];
-  return `${settings.filter(Boolean).join(". ")}.`;
+function describeRun(context: Context): string {
+  const { seconds, warmUpSeconds } = context.applications;
+  const rounds = `Rounds: ${context.rounds}, each measuring ${seconds} s after ${warmUpSeconds} s of warm-up`;
+  return describeSettings(context, [rounds]);
 }
 
 /** The protocols by their prefix in workload names. The first is the baseline. */
@@ -147,7 +61,7 @@ export async function protocols(context: Context): Promise<void> {
     Object.entries(protocolTitles).map(([protocol, title]) => ({ protocol, method, title })),
   );
   type Call = (typeof calls)[number];
-  const metricOfCall = ({ title, method }: Call, { title: quantity, unit, digits = 0 }: Column): Metric => {
+  const metricOfCall = ({ title, method }: Call, { title: quantity, unit, digits = 0 }: Quantity): Metric => {
     return { title: `unary ${method} over ${title}, ${quantity}`, unit, digits, hasOwnTable: true };
   };
   const shown = [throughput, cpu, p99];
@@ -174,6 +88,6 @@ export async function protocols(context: Context): Promise<void> {
   const head = ["call", "protocol", ...shown.flatMap(({ title, unit }) => [`${title}, ${unit}`, "ratio"])];
   const legend =
     "etclite only, with 50 connections and one call on each. Ratios are relative to native gRPC.";
-  const run = describeRun(context, shapes.single);
+  const run = describeRun(context);
   results.addSection([`### Protocols: ${shapes.single.title}`, run, legend, table(head, rows)].join("\n\n"));
 }

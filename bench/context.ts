@@ -32,10 +32,11 @@ export interface Shape {
   readonly tls: boolean;
 }
 
-/** Settings of the `applications` and `protocols` workloads. */
+/** Settings of the `cold`, `applications`, `protocols` and `quiet` workloads. */
 export interface ApplicationOptions {
   readonly workloads: readonly string[];
-  readonly shapes: readonly Shape[];
+  /** Undefined selects the deployments whose results are published. */
+  readonly shapes: readonly Shape[] | undefined;
   readonly warmUpSeconds: number;
   readonly seconds: number;
   /** Multiplier for value sizes. */

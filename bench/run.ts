@@ -2,32 +2,34 @@
  * `npm run bench`: measures etcd and etclite alternately in one run and prints a table with the ratio for
  * each metric.
  */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
 import { tool } from "../test/framework/tools.ts";
 import { applicationNames } from "./applications.ts";
+import { coldNames } from "./cold.ts";
 import type { Context, Subject } from "./context.ts";
 import { shapes } from "./deployment.ts";
 import { Results } from "./results.ts";
-import { workloads } from "./workloads.ts";
+import { publishedNames, workloads } from "./workloads.ts";
 
 const allNames = workloads.flatMap(({ names }) => names);
+const comparedNames = [...coldNames, ...applicationNames];
 
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
     etcd: { type: "string" },
     reference: { type: "string" },
-    only: { type: "string", default: allNames.join() },
+    only: { type: "string", default: publishedNames.join() },
     "no-etcd": { type: "boolean", default: false },
     rounds: { type: "string" },
     keys: { type: "string" },
     minutes: { type: "string" },
-    workloads: { type: "string", default: applicationNames.join() },
-    shapes: { type: "string", default: Object.keys(shapes).join() },
+    workloads: { type: "string", default: comparedNames.join() },
+    shapes: { type: "string" },
     "warm-up": { type: "string" },
     seconds: { type: "string" },
     "value-scale": { type: "string" },
@@ -36,6 +38,7 @@ const { values: options } = parseArgs({
     "etclite-flag": { type: "string", multiple: true, default: [] },
     quick: { type: "boolean", default: false },
     goals: { type: "boolean", default: false },
+    page: { type: "boolean", default: false },
     json: { type: "string" },
     help: { type: "boolean", default: false },
   },
@@ -48,30 +51,31 @@ ${commonHelp}
                   compare with another build of etclite instead of etcd
   --no-etcd       measure etclite only
   --only LIST     workloads to run: ${allNames.join()}
-                  (memory, latency, reads and start share one data set)
+                  (default ${publishedNames.join()}; memory, latency, reads and start share one data set)
   --rounds N      rounds of each throughput run (default 3)
   --keys N        number of keys in the large store (default 1,000,000)
-  --minutes N     duration of the steady load on each server (default 10)
+  --minutes N     duration of the steady or quiet load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
+  --page          also replace the results in docs/reference/performance.md
   --json FILE     also write the results to FILE as JSON
 
-Options of applications and protocols:
+Options of cold, applications and protocols:
   --warm-up SECONDS     load before each measurement (default 8)
   --seconds SECONDS     duration of each measurement (default 8)
   --value-scale FACTOR  multiplier for all value sizes (default 1)
   --flag=FLAG           additional flag for both servers; repeatable
   --etclite-flag=FLAG   additional flag for etclite only; repeatable
 
-Options of applications:
-  --workloads LIST      ${applicationNames.join()}
-  --shapes LIST         cluster (${shapes.cluster.title}), single (${shapes.single.title})
+Options of cold and applications:
+  --workloads LIST      ${comparedNames.join()}
+  --shapes LIST         cluster (${shapes.cluster.title}), plain (without TLS), single (one member)
   --peer-latency MS     one-way latency between members (default 0)`);
   process.exit(0);
 }
 
 function listOption(option: "only" | "workloads" | "shapes", known: readonly string[]): string[] {
-  const names = [...new Set(options[option].split(","))];
+  const names = [...new Set(options[option]?.split(","))];
   const unknown = names.find((name) => !known.includes(name));
   if (unknown === undefined) return names;
   throw new Error(`--${option}: unknown name "${unknown}", expected one of ${known.join(", ")}`);
@@ -87,9 +91,12 @@ function numberOption(
 }
 
 const selected = new Set(listOption("only", allNames));
+const chosenShapes = listOption("shapes", Object.keys(shapes)).map(
+  (name) => shapes[name as keyof typeof shapes],
+);
 const applications = {
-  workloads: listOption("workloads", applicationNames),
-  shapes: listOption("shapes", Object.keys(shapes)).map((name) => shapes[name as keyof typeof shapes]),
+  workloads: listOption("workloads", comparedNames),
+  shapes: chosenShapes.length > 0 ? chosenShapes : undefined,
   warmUpSeconds: numberOption("warm-up", options.quick ? 0.5 : 8),
   seconds: numberOption("seconds", options.quick ? 1 : 8),
   valueScale: numberOption("value-scale", 1),
@@ -127,9 +134,17 @@ for (const { names, run } of workloads) {
 }
 
 const compared = options.reference === undefined ? "etcd 3.7.5" : `reference ${options.reference}`;
-console.log(`\n${cpus().length} cores, ${cpus()[0]?.model ?? "unknown"}; medians; ${compared}\n`);
+const host = `${cpus().length} cores (${cpus()[0]?.model ?? "unknown"})`;
+const source = `Medians against ${compared}, on ${host} that also generated the load, on ${new Date().toISOString().slice(0, 10)}.`;
+console.log(`\n${source}\n`);
 const goals = context.results.goals();
 console.log(options.goals ? goals.text : context.results.markdown());
+if (options.page) {
+  const page = new URL("../docs/reference/performance.md", import.meta.url);
+  const heading = "## Results\n";
+  const [introduction] = readFileSync(page, "utf8").split(heading);
+  writeFileSync(page, `${introduction}${heading}\n${source}\n\n${context.results.markdown()}\n`);
+}
 if (options.json !== undefined) {
   writeFileSync(options.json, `${JSON.stringify(context.results.json(), null, 2)}\n`);
 }

@@ -1,8 +1,12 @@
-/** Measures the startup time and the idle resource use of an empty server. */
-import { rmSync } from "node:fs";
+/** Measures the startup time, the first requests and the idle resource use of an empty server. */
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { KV } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { GrpcClient } from "../test/framework/grpc-client.ts";
+import { eventually } from "../test/framework/report.ts";
 import { ServerProcess } from "../test/framework/server-process.ts";
-import { type Context, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
+import { bytesOf, TestClient } from "../test/framework/test-client.ts";
+import { type Context, mebibytes, orderForRound, type Subject, sleep, withServer } from "./context.ts";
 
 const startEmpty = { title: "startup until healthy, empty", unit: "ms", goal: { max: 150 } };
 const stopIdle = { title: "SIGTERM to exit, idle", unit: "ms", goal: { max: 1000 } };
@@ -15,8 +19,50 @@ export async function startup(context: Context): Promise<void> {
       context.results.add(startEmpty, subject.name, await server.ready());
       context.results.add(stopIdle, subject.name, await server.stop());
       rmSync(dir, { recursive: true, force: true });
+      await firstRequests(context, subject, dir);
     }
   }
+}
+
+const untilFirstPut = { title: "CPU time from start to first put", unit: "ms" };
+const firstCycles = {
+  title: "CPU time of the first four compaction cycles",
+  unit: "ms",
+  digits: 1,
+  goal: { ratioMax: 2 },
+};
+
+/** A cycle is a Txn and a Compact, as kube-apiserver's compactor sends them. */
+async function firstRequests({ results }: Context, subject: Subject, dir: string): Promise<void> {
+  const server = await ServerProcess.start({ binary: subject.binary, dir });
+  // Polling /health would add its own CPU time.
+  await server.logged(/ready to serve client/);
+  await eventually("the first put succeeds", () =>
+    new TestClient(server.url).put("key", "1").then(Boolean, () => false),
+  );
+  results.add(untilFirstPut, subject.name, 1000 * server.cpuSeconds());
+
+  const client = new TestClient(new GrpcClient(server.url));
+  const key = bytesOf("compacted");
+  const before = threadCpuMs(server);
+  for (let version = 0n; version < 4n; version++) {
+    const { header } = await client.call(KV.method.txn, {
+      compare: [{ key, targetUnion: { case: "version", value: version } }],
+      success: [{ request: { case: "requestPut", value: { key, value: key } } }],
+    });
+    await client.call(KV.method.compact, { revision: header!.revision });
+  }
+  results.add(firstCycles, subject.name, threadCpuMs(server) - before);
+  client.close();
+  await server.kill();
+  rmSync(dir, { recursive: true, force: true });
+}
+
+/** Has a finer resolution than `cpuSeconds`, but omits threads that have exited. */
+function threadCpuMs({ pid }: ServerProcess): number {
+  const nanosOf = (thread: string) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6;
 }
 
 const idleCpu = { title: "idle, CPU", unit: "% of a core", digits: 2, goal: { max: 1 } };

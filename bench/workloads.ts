@@ -5,9 +5,11 @@ import { applications, protocols } from "./applications.ts";
 import { catchup } from "./cluster/catchup.ts";
 import { failover } from "./cluster/failover.ts";
 import { clusterThroughput } from "./cluster/throughput.ts";
+import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
 import { compareWithKine } from "./kine.ts";
 import { million } from "./million.ts";
+import { quiet } from "./quiet.ts";
 import { sharedLog } from "./shared-log.ts";
 import { idle, startup } from "./startup.ts";
 import { steady } from "./steady.ts";
@@ -23,7 +25,11 @@ interface Workload {
   readonly run: (context: Context, selected: ReadonlySet<string>) => Promise<void>;
 }
 
+/** The workloads of docs/reference/performance.md, which run by default. */
+export const publishedNames = ["cold", "applications", "startup", "quiet", "memory", "start", "shared-log"];
+
 export const workloads: readonly Workload[] = [
+  { names: ["cold"], run: cold },
   { names: ["applications"], run: applications },
   { names: ["protocols"], run: protocols },
   { names: ["puts"], run: (context) => throughput(context, "puts") },
@@ -31,6 +37,7 @@ export const workloads: readonly Workload[] = [
   { names: ["watches"], run: watches },
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
+  { names: ["quiet"], run: quiet },
   { names: ["steady"], run: steady },
   { names: ["memory", "latency", "reads", "start"], run: million },
   { names: ["kine"], run: compareWithKine },

@@ -1,0 +1,137 @@
+/** Measures several workloads on each subject, and reports them in one table with ratios and geometric means. */
+import { table } from "../test/framework/table.ts";
+import { type Context, orderForRound, type Subject } from "./context.ts";
+import { format, type Metric, type Results } from "./results.ts";
+
+export interface Column<Field extends string> extends Metric {
+  readonly field: Field;
+  readonly isHigherBetter?: boolean;
+  /** The goal for the geometric mean. `goal` applies to each workload. */
+  readonly meanGoal?: Metric["goal"];
+}
+
+export interface Comparison<Field extends string> {
+  readonly title: string;
+  /** Sentences that describe the run's settings. */
+  readonly settings: string;
+  readonly workloads: readonly string[];
+  readonly columns: readonly Column<Field>[];
+  measure(subject: Subject, workload: string): Promise<Readonly<Record<Field, number>>>;
+}
+
+const meanRow = "geometric mean";
+
+/**
+ * Runs the comparisons in turn, and adds a section to the results for each.
+ * @throws Error after all of them if a workload failed. Its section names it, and the means exclude it.
+ */
+export async function compare<Field extends string>(
+  context: Context,
+  comparisons: readonly Comparison<Field>[],
+): Promise<void> {
+  const failures: unknown[] = [];
+  for (const comparison of comparisons) {
+    const completed: string[] = [];
+    for (const workload of comparison.workloads) {
+      await measureRounds(context, comparison, workload).then(
+        () => completed.push(workload),
+        (error) => failures.push(error),
+      );
+    }
+    if (completed.length === 0) continue;
+    for (const subject of context.subjects) addMeans(context.results, subject, comparison, completed);
+    context.results.addSection(report(context, comparison, completed));
+  }
+  if (failures.length > 0) throw new Error(failures.join("\n"));
+}
+
+async function measureRounds<Field extends string>(
+  context: Context,
+  comparison: Comparison<Field>,
+  workload: string,
+): Promise<void> {
+  for (let round = 0; round < context.rounds; round++) {
+    for (const subject of orderForRound(context, round)) {
+      const measured = await comparison.measure(subject, workload);
+      for (const column of comparison.columns) {
+        context.results.add(metricOf(comparison, workload, column), subject.name, measured[column.field]);
+      }
+    }
+  }
+}
+
+type Table = Omit<Comparison<string>, "measure">;
+
+function metricOf({ title }: Table, row: string, column: Column<string>): Metric {
+  const { unit, digits = 0 } = column;
+  const goal = row === meanRow ? column.meanGoal : column.goal;
+  return { title: `${title}, ${row}, ${column.title}`, unit, digits, goal, hasOwnTable: true };
+}
+
+/** The ratio of two subjects' geometric means equals the geometric mean of their ratios. */
+function addMeans(results: Results, { name }: Subject, comparison: Table, rows: readonly string[]): void {
+  for (const column of comparison.columns) {
+    const medians = rows.map((row) => results.median(metricOf(comparison, row, column).title, name)!);
+    const logSum = medians.reduce((sum, median) => sum + Math.log(median), 0);
+    results.add(metricOf(comparison, meanRow, column), name, Math.exp(logSum / medians.length));
+  }
+}
+
+function report({ results, subjects }: Context, comparison: Table, completed: readonly string[]): string {
+  const { columns } = comparison;
+  const isCompared = subjects.length > 1;
+  const cellsOf = (row: string, column: Column<string>): string[] => {
+    const metric = metricOf(comparison, row, column);
+    const medians = subjects.map(({ name }) => format(results.median(metric.title, name)!, metric));
+    if (!isCompared) return medians;
+    return [row === meanRow ? "" : medians.join(" → "), results.ratio(metric)?.toFixed(2) ?? ""];
+  };
+  const head = columns.flatMap(({ title, unit }) => [`${title}, ${unit}`, ...(isCompared ? ["ratio"] : [])]);
+  const rows = [...completed, meanRow].map((row) => [
+    row,
+    ...columns.flatMap((column) => cellsOf(row, column)),
+  ]);
+  const failed = comparison.workloads.filter((workload) => !completed.includes(workload));
+  const { baseline } = results;
+  const legend = isCompared ? ` Values are ${baseline} → etclite, and ratios are etclite / ${baseline}.` : "";
+  return [
+    `### ${comparison.title}`,
+    `${comparison.settings}${legend}`,
+    table(["workload", ...head], rows),
+    failed.length > 0 ? `**Failed, and excluded from the means:** ${failed.join(", ")}.` : [],
+    isCompared ? listLosses(results, comparison, completed) : [],
+  ]
+    .flat()
+    .join("\n\n");
+}
+
+/** Lists, for each column, the workloads on which the baseline is better, starting with its largest lead. */
+function listLosses(results: Results, comparison: Table, workloads: readonly string[]): string {
+  const lines = comparison.columns.map((column) => {
+    const losses = workloads
+      .map((workload) => {
+        const ratio = results.ratio(metricOf(comparison, workload, column)) ?? 1;
+        return { text: `${workload} (${ratio.toFixed(2)})`, lead: column.isHigherBetter ? 1 / ratio : ratio };
+      })
+      .filter(({ lead }) => lead > 1)
+      .toSorted((a, b) => b.lead - a.lead);
+    return `- ${column.title}: ${losses.map(({ text }) => text).join(", ") || "none"}`;
+  });
+  return `Where ${results.baseline} wins:\n\n${lines.join("\n")}`;
+}
+
+/** Describes the options that change a comparison, after `more`. Falsy entries are skipped. */
+export function describeSettings(
+  { scale, applications: options }: Context,
+  more: readonly (string | false)[],
+): string {
+  const settings = [
+    ...more,
+    scale !== 1 && `Keys and requests: × ${scale}`,
+    options.valueScale !== 1 && `Value sizes: × ${options.valueScale}`,
+    options.peerLatencyMs > 0 && `One-way peer latency: ${options.peerLatencyMs} ms`,
+    options.flags.length > 0 && `Flags: \`${options.flags.join(" ")}\``,
+    options.etcliteFlags.length > 0 && `Flags of etclite: \`${options.etcliteFlags.join(" ")}\``,
+  ];
+  return `${settings.filter(Boolean).join(". ")}.`;
+}
