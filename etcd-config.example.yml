@@ -125,6 +125,10 @@ storage-overlay-bytes: 33554432
 # Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix. (etclite only)
 backup-to: ''
 
+# File of age identities (see `etclite utl keygen`). The first encrypts the backup, and all of them decrypt it.
+# (etclite only)
+backup-key-file: ''
+
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)
 backup-delay: '10s'
 

@@ -1,12 +1,24 @@
 /** Opens the configured backup target. The S3 code is loaded on demand. */
 import { DirectoryTarget } from "./directory-target.ts";
+import { EncryptedTarget } from "./encrypted-target.ts";
+import { readKeys } from "./keys.ts";
 import type { BackupTarget } from "./target.ts";
 
 /**
  * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
- * @throws Error if `location`, or the S3 settings in the environment or ~/.aws, are invalid.
+ * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`.
+ * @throws Error if `location`, the key file, or the S3 settings in the environment or ~/.aws are invalid.
  */
-export async function openTarget(location: string): Promise<BackupTarget> {
+export async function openTarget(
+  location: string,
+  keyFile = "",
+  allowPlaintext = false,
+): Promise<EncryptedTarget> {
+  const keys = keyFile === "" ? undefined : await readKeys(keyFile);
+  return new EncryptedTarget(await openLocation(location), keys, allowPlaintext);
+}
+
+async function openLocation(location: string): Promise<BackupTarget> {
   // The target's name appears in logs and error messages.
   if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(location)) {
     throw new Error(

@@ -23,6 +23,20 @@ export class BadFileError extends Error {
   }
 }
 
+/** A timeline cannot be read with the given keys. Its files may be intact, so nothing may replace them or fall back to older ones. */
+export class BackupKeyError extends BadFileError {
+  override readonly name = "BackupKeyError";
+
+  /** `keyId` is undefined if the timeline's metadata is bad. */
+  static missing(timeline: string, keyId: string | undefined, available: readonly string[]): BackupKeyError {
+    const fix =
+      available.length === 0
+        ? "specify the key file with --backup-key-file, or --key-file for `etclite utl`"
+        : `add it to the key file, which has only ${available.join(", ")}`;
+    return new BackupKeyError(`timeline ${timeline} is encrypted with key ${keyId ?? "(unknown)"}: ${fix}`);
+  }
+}
+
 /** Runs `read`, and repeats it to confirm wrong content or EIO. Other errors of the target are thrown at once. */
 export function confirmFile<T>(read: () => Promise<T>, signal?: AbortSignal): Promise<T> {
   const isFinal = (error: unknown) =>

@@ -7,8 +7,8 @@ const hashBytes = 32;
 
 /** The file was modified or truncated after it was written. */
 export class CorruptSnapshotError extends Error {
-  constructor(name: string) {
-    super(`${name}: the snapshot is corrupt: its SHA-256 does not match`);
+  constructor(name: string, problem = "its SHA-256 does not match") {
+    super(`${name}: the snapshot is corrupt: ${problem}`);
     this.name = "CorruptSnapshotError";
   }
 }

@@ -26,6 +26,8 @@ export interface TimelineInfo {
   readonly followsGap?: boolean | undefined;
   /** The end of the history from which `utl restore` created this cluster. */
   readonly restoredFrom?: TimelineLink | undefined;
+  /** The key that encrypts the timeline's other files (keys.ts). Undefined if they are not encrypted. */
+  readonly keyId?: string | undefined;
   /** The writer's `--backup-retention` and `--backup-snapshot-interval`. */
   readonly retentionMs?: number | undefined;
   readonly snapshotIntervalMs?: number | undefined;
@@ -76,7 +78,7 @@ function decode(text: string): TimelineInfo | undefined {
   } catch {
     return undefined;
   }
-  const { clusterId, memberId, memberName, host, begun } = fields;
+  const { clusterId, memberId, memberName, host, begun, keyId } = fields;
   const beginMs = Date.parse(String(begun));
   const parent = linkFromJson(fields["parent"]);
   if (fields["version"] !== version || Number.isNaN(beginMs)) return undefined;
@@ -94,6 +96,7 @@ function decode(text: string): TimelineInfo | undefined {
     grandparent: linkFromJson(fields["grandparent"]),
     followsGap: fields["followsGap"] === true,
     restoredFrom: linkFromJson(fields["restoredFrom"]),
+    keyId: typeof keyId === "string" ? keyId : undefined,
     retentionMs: duration(fields["retentionMs"]),
     snapshotIntervalMs: duration(fields["snapshotIntervalMs"]),
   };

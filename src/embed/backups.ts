@@ -5,6 +5,7 @@ import { join, resolve, sep } from "node:path";
 import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
 import { checkpointFileName } from "../backup/checkpoint.ts";
+import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
@@ -34,9 +35,10 @@ interface BackedUp {
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
 }
 
-/** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` is invalid. */
+/** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
 export async function openBackups(config: Config): Promise<Backups> {
-  const target = await openTarget(config.backupTo);
+  // The writer compares unencrypted entries with its log, and never restores them.
+  const target = await openTarget(config.backupTo, config.backupKeyFile, true);
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
   return {
@@ -87,7 +89,7 @@ async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"
 
 async function startWriter(
   config: Config,
-  target: BackupTarget,
+  target: EncryptedTarget,
   { server, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
   if (isInDataDir(config)) {
@@ -110,6 +112,7 @@ async function startWriter(
       isForcedCluster: config.forceNewCluster,
     },
     target,
+    keyIds: target.keyIds,
     server: {
       get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.log.term;

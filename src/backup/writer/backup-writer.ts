@@ -5,6 +5,8 @@
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type VerifiedFiles } from "../checkpoint.ts";
+import { BackupKeyError } from "../read-files.ts";
+import { readHeads, type TimelineHead } from "../timelines.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
 import { type FoundParent, findParent } from "./find-parent.ts";
@@ -219,15 +221,17 @@ export class BackupWriter {
     const deps = this.#deps;
     const { target, server, logger } = deps;
     this.#points.discardAfter(server.applied.index);
-    const found = this.#mustStartHistory ? undefined : await this.#findParent();
+    const heads = await readHeads(target);
+    this.#checkEncryption([...heads.values()]);
+    const found = this.#mustStartHistory ? undefined : await this.#findParent(heads);
     const fields = {
       target: target.location,
+      key: deps.keyIds[0],
       "parent-timeline": found?.parent.timeline,
       "after-index": found?.parent.index,
     };
     if (typeof found?.resume === "object") logger.info("continuing the backup", fields);
-    else if (found === undefined)
-      logger.info("beginning a backup with a snapshot", { target: target.location });
+    else if (found === undefined) logger.info("beginning a backup with a snapshot", fields);
     else logger.warn("beginning a backup with a snapshot", { ...fields, reason: found.resume });
     const context = {
       deps,
@@ -245,11 +249,26 @@ export class BackupWriter {
     return timeline;
   }
 
-  async #findParent(): Promise<FoundParent | undefined> {
-    const found = await findParent(this.#deps, this.#checkpoint);
+  /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */
+  #checkEncryption(heads: readonly TimelineHead[]): void {
+    const { keyIds, settings, clock, logger } = this.#deps;
+    const encrypted = heads.findLast(({ info }) => info?.keyId !== undefined);
+    if (keyIds.length === 0 && encrypted)
+      throw BackupKeyError.missing(encrypted.id, encrypted.info?.keyId, []);
+    const at = heads.findLastIndex(({ info }) => info !== undefined && info.keyId === undefined);
+    if (keyIds.length === 0 || at < 0) return;
+    const untilMs = (heads[at + 1]?.info?.beginMs ?? clock.wallMs()) + settings.retentionMs;
+    logger.warn("the backup still has unencrypted files; they remain until they expire or you delete them", {
+      "last-timeline": heads[at]!.id,
+      "earliest-expiry": settings.retentionMs === 0 ? "never" : new Date(untilMs).toISOString(),
+    });
+  }
+
+  async #findParent(heads: ReadonlyMap<string, TimelineHead>): Promise<FoundParent | undefined> {
+    const found = await findParent(this.#deps, heads, this.#checkpoint);
     // A member that has just joined may not have polled the previous leader yet.
     if (found !== undefined || !(await this.#adoptPeerCheckpoint())) return found;
-    return findParent(this.#deps, this.#checkpoint);
+    return findParent(this.#deps, await readHeads(this.#deps.target), this.#checkpoint);
   }
 
   #saveCheckpoint(checkpoint: Checkpoint): Promise<void> {

@@ -49,6 +49,8 @@ export interface BackedUpServer {
 export interface BackupDependencies {
   readonly settings: BackupSettings;
   readonly target: BackupTarget;
+  /** The keys with which `target` decrypts. It encrypts with the first; empty if it does not encrypt. */
+  readonly keyIds: readonly string[];
   readonly server: BackedUpServer;
   readonly log: Pick<ReplicatedLog, "readCommitted" | "retain">;
   readonly points: RecoveryPointsFile;

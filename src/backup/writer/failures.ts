@@ -4,6 +4,7 @@ import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter } from "../../lib/metrics.ts";
+import { BackupKeyError } from "../read-files.ts";
 
 const backoffMsMax = 60_000;
 const logIntervalMsMax = 60 * 60_000;
@@ -41,10 +42,13 @@ export class Failures {
     if (nowMs < this.#logAtMs) return;
     this.#logIntervalMs = Math.min(Math.max(this.#logIntervalMs * 2, backoffMsMax), logIntervalMsMax);
     this.#logAtMs = nowMs + this.#logIntervalMs;
-    this.#logger.warn("failed to back up; trying again", {
-      error: messageOf(error),
-      failures: this.#count,
-    });
+    const fields = { error: messageOf(error), failures: this.#count };
+    if (error instanceof BackupKeyError) {
+      this.#logger.error(
+        "failed to back up; restart with the backup's key, or with a new --backup-to",
+        fields,
+      );
+    } else this.#logger.warn("failed to back up; trying again", fields);
   }
 
   succeeded(): void {

@@ -5,9 +5,10 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import type { Checkpoint } from "../checkpoint.ts";
 import { fingerprintOf, isSameEntry } from "../fingerprint.ts";
 import { type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
+import { BackupKeyError } from "../read-files.ts";
 import { redactEntries } from "../redact-entries.ts";
 import type { TimelineLink } from "../timeline-file.ts";
-import { ancestry, readHeads, recentFilesMax, scanTimeline, type TimelineHead } from "../timelines.ts";
+import { ancestry, recentFilesMax, scanTimeline, type TimelineHead } from "../timelines.ts";
 import type { Chain } from "./chain-monitor.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
@@ -17,6 +18,8 @@ export interface FoundParent {
   readonly restoredFrom: TimelineLink | undefined;
   /** The chain to extend, or the reason why a snapshot is needed. */
   readonly resume: Chain | string;
+  /** The chain has files that are not encrypted with the current key. Its entries continue, and a snapshot is due at once. */
+  readonly hasOtherKey: boolean;
 }
 
 type Heads = ReadonlyMap<string, TimelineHead>;
@@ -31,14 +34,15 @@ const searchedFilesMax = 100_000;
 
 /**
  * Returns undefined if no history in the target is known to be this member's.
- * @throws BackupTargetError if the target is unreachable. A bad file never makes it throw.
+ * @throws BackupTargetError if the target is unreachable, or BackupKeyError if this member lacks the key of a history that may be
+ * its own. A corrupt file never makes it throw.
  */
 export async function findParent(
   deps: BackupDependencies,
+  heads: Heads,
   checkpoint: Checkpoint,
 ): Promise<FoundParent | undefined> {
-  const { target, member, server } = deps;
-  const heads = await readHeads(target);
+  const { target, member, server, keyIds } = deps;
   const own = checkpoint.written && heads.get(checkpoint.written.timeline);
   const tips = [...heads.values()].filter(
     (head) => head !== own && head.info?.clusterId === member.clusterId && head.childIndexes.size === 0,
@@ -52,15 +56,21 @@ export async function findParent(
     if (endIndex > server.applied.index) continue;
     const { entries, badFile } = await fingerprintOf(target, history);
     const isInLog = await logHolds(deps, entries);
-    if (!(isInLog ?? followsCheckpoint(history, heads, checkpoint, member.memberId))) continue;
+    const isOwn = isInLog ?? followsCheckpoint(history, heads, checkpoint, member.memberId);
+    const lacksKey = badFile instanceof BackupKeyError && !keyIds.includes(tip.info?.keyId ?? "");
+    // Without a checkpoint, only the entries could show that the history is another cluster's.
+    if (lacksKey && (isOwn || own === undefined)) throw badFile;
+    if (!isOwn) continue;
     const unverified = isInLog ? undefined : "the WAL does not reach back to the end of the backup";
     const resume = badFile?.message ?? unverified ?? (await resumeAfter(deps, history));
     const lastIndex = Math.max(endIndex, tip.parent?.index ?? 0) as RaftIndex;
+    const needed = typeof resume === "string" ? [] : [resume.snapshot, ...resume.sources];
     return {
       parent: { timeline: tip.id, index: typeof resume === "string" ? lastIndex : resume.to.index },
       grandparent: tip.parent ?? (tip.id === own?.id ? checkpoint.parent : undefined),
       restoredFrom: tip.info?.restoredFrom,
       resume,
+      hasOtherKey: needed.some(({ timeline }) => heads.get(timeline)?.info?.keyId !== keyIds[0]),
     };
   }
   return undefined;

@@ -85,7 +85,7 @@ export class TimelineWriter {
       writer.#sources = chain.sources;
       // A label in the future gives no usable age. Members' clocks may differ slightly.
       const ageMs = clock.wallMs() - chain.snapshot.atMs;
-      if (ageMs > -60_000)
+      if (ageMs > -60_000 && !found.hasOtherKey)
         writer.#snapshotDueMs = clock.monotonicMs() + settings.snapshotIntervalMs - Math.max(0, ageMs);
       return writer;
     }
@@ -321,7 +321,8 @@ export class TimelineWriter {
     const { deps, restoredFrom } = this.#context;
     const { retentionMs, snapshotIntervalMs } = deps.settings;
     const links = { parent, grandparent, followsGap, restoredFrom };
-    const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, retentionMs, snapshotIntervalMs });
+    const settings = { keyId: deps.keyIds[0], retentionMs, snapshotIntervalMs };
+    const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, ...settings });
     await this.#upload(
       formatName({ kind: "metadata", timeline: id }),
       [file],

@@ -4,7 +4,7 @@ import { checkShell } from "../flags/completion-script.ts";
 import { text } from "../flags/define-flag.ts";
 import type { Flag } from "../flags/flags.ts";
 import { ExitCode } from "./exit-codes.ts";
-import { backupRestoreFlags, fromFlag, restoreFlags } from "./snapshot-restore-flags.ts";
+import { backupRestoreFlags, fromFlag, keyFlags, restoreFlags } from "./snapshot-restore-flags.ts";
 
 const globalFlags: readonly Flag[] = [
   {
@@ -21,6 +21,9 @@ const globalFlags: readonly Flag[] = [
     usage: "set the output format (fields, json, protobuf, simple, table)",
   },
 ];
+
+const noArgs = (args: readonly string[]) =>
+  args.length === 0 ? undefined : `accepts 0 arg(s), received ${args.length}`;
 
 const snapshot: Command = {
   use: "snapshot <subcommand>",
@@ -50,6 +53,7 @@ export const utlCommands: Command = {
       short: "Lists the recovery points in a continuous backup (see --backup-to)",
       flags: [
         fromFlag,
+        ...keyFlags,
         {
           name: "verify",
           kind: "bool",
@@ -135,13 +139,19 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./kine/import-kine.ts")).importKineCommand(call),
     },
     {
+      use: "keygen",
+      short: "Prints a new key for --backup-key-file, in the format of age-keygen",
+      checkArgs: noArgs,
+      run: async (call) => (await import("./utility.ts")).keygen(call),
+    },
+    {
       use: "mark-restored --shared-log {URL}",
       short: "Raises and compacts the revision of a shared log whose database has been restored",
       flags: [
         { ...text("shared-log", "Required. The postgres:// URL of the restored log."), isRequired: true },
         text("shared-log-password-file", "File that contains the password for --shared-log"),
       ],
-      checkArgs: (args) => (args.length === 0 ? undefined : `accepts 0 arg(s), received ${args.length}`),
+      checkArgs: noArgs,
       run: async (call) => (await import("./mark-restored.ts")).markRestored(call),
     },
     {

@@ -16,8 +16,9 @@ import type { NewSharedLog } from "./restore-shared-log.ts";
 import { newMemberFlags } from "./snapshot-restore-flags.ts";
 
 export type RestoreDestination = (NewMemberOptions | NewSharedLog) & {
-  /** `backup-to` of the configuration file; empty if there is none. */
+  /** `backup-to` and `backup-key-file` of the configuration file; empty if there is none. */
   readonly backupTo: string;
+  readonly backupKeyFile: string;
 };
 
 /**
@@ -29,12 +30,12 @@ export async function restoreDestinationOf({ flags, output }: CommandCall): Prom
   const config = path === "" ? undefined : await readConfig(path);
   const setting = (flag: string, configured: string | undefined): string =>
     configured === undefined || flags.isGiven(flag) ? flags.string(flag) : configured;
-  const backupTo = config?.backupTo ?? "";
+  const { backupTo = "", backupKeyFile = "" } = config ?? {};
   const sharedLog = setting("shared-log", config?.sharedLog);
   if (sharedLog !== "") {
     checkSharedLog(sharedLog, flags);
     const passwordFile = setting("shared-log-password-file", config?.sharedLogPasswordFile);
-    return { sharedLog, passwordFile, backupTo };
+    return { sharedLog, passwordFile, backupTo, backupKeyFile };
   }
   if (flags.isGiven("shared-log-password-file"))
     throw new Error("--shared-log-password-file needs --shared-log");
@@ -67,6 +68,7 @@ export async function restoreDestinationOf({ flags, output }: CommandCall): Prom
     initialCluster: await peerUrlsByName({ name, initialCluster, initialAdvertisePeerUrls }, logger),
     initialClusterToken: setting("initial-cluster-token", config?.initialClusterToken),
     backupTo,
+    backupKeyFile,
   };
 }
 

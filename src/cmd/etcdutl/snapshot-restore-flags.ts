@@ -80,9 +80,21 @@ export const fromFlag: Flag = {
   isRequired: true,
 };
 
+/** Flags of the commands that read a backup. */
+export const keyFlags: readonly Flag[] = [
+  text("key-file", "File with the keys of an encrypted backup (the server's --backup-key-file)"),
+  {
+    name: "allow-plaintext",
+    kind: "bool",
+    default: false,
+    usage: "With a key file, also accept timelines that are not encrypted, and therefore not authenticated",
+  },
+];
+
 /** Flags of `etclite utl restore`. */
 export const backupRestoreFlags: readonly Flag[] = [
   text("from", "The backup target: a directory, or s3://bucket/prefix (default: backup-to in --config-file)"),
+  ...keyFlags,
   {
     name: "to-revision",
     kind: "uint",

@@ -1,5 +1,6 @@
 /** The etcdutl commands that only print text. */
 
+import { generateKeyFile } from "../../backup/keys.ts";
 import { clusterVersion, etcdVersion } from "../../lib/versions.ts";
 import type { CommandCall } from "../flags/command.ts";
 import type { shells } from "../flags/complete.ts";
@@ -9,6 +10,12 @@ import { ExitCode, failWith } from "./exit-codes.ts";
 /** `etcdutl completion`. */
 export async function completion({ args, output }: CommandCall): Promise<number> {
   output.out(completionScript(args[0] as (typeof shells)[number], "etcdutl"));
+  return ExitCode.success;
+}
+
+/** `etclite utl keygen`. */
+export async function keygen({ output }: CommandCall): Promise<number> {
+  output.out(await generateKeyFile());
   return ExitCode.success;
 }
 

@@ -8,6 +8,11 @@ export const backupOptions = {
     isExtension: true,
     help: "Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix.",
   }),
+  backupKeyFile: text("backup-key-file", {
+    default: "",
+    isExtension: true,
+    help: "File of age identities (see `etclite utl keygen`). The first encrypts the backup, and all of them decrypt it.",
+  }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,
     defaultText: "10s",

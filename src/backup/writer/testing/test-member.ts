@@ -11,6 +11,8 @@ import { finish } from "../../../lib/steps.ts";
 import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { readCatalog } from "../../catalog.ts";
+import { EncryptedTarget } from "../../encrypted-target.ts";
+import type { BackupKeys } from "../../keys.ts";
 import type { BackupTarget } from "../../target.ts";
 import { BackupWriter } from "../backup-writer.ts";
 import type { BackedUpServer, BackupSettings } from "../dependencies.ts";
@@ -40,6 +42,8 @@ export class TestMember {
   /** The peers that respond. */
   peers: readonly TestMember[] = [];
   isLeaderReady = true;
+  /** The key file, which `startWriter` reads. */
+  keys: BackupKeys | undefined;
   /** The content of the recovery points file, which survives restarts. */
   pointsText = "";
   checkpointText = "";
@@ -74,7 +78,8 @@ export class TestMember {
   async startWriter(changes: Partial<BackupSettings> = {}): Promise<void> {
     this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
-      target: this.target,
+      target: new EncryptedTarget(this.target, this.keys, true),
+      keyIds: this.keys?.ids ?? [],
       server: this.#server(),
       log: this.log,
       points: new RecoveryPointsFile(

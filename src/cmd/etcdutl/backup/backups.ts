@@ -35,7 +35,11 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
     );
   }
   try {
-    const target = await openTarget(flags.string("from"));
+    const target = await openTarget(
+      flags.string("from"),
+      flags.string("key-file"),
+      flags.bool("allow-plaintext"),
+    );
     const catalog = await readCatalog(target, { mayBlock: true });
     output.out(print(catalog, target));
     if (flags.bool("verify")) return await verify(target, catalog, output);
@@ -51,11 +55,14 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
 }
 
 async function verify(target: BackupTarget, catalog: Catalog, output: CommandOutput): Promise<ExitCode> {
-  const { files, badFiles, deletedFiles, omissions } = await verifyBackup(target, catalog, (line) =>
-    output.err(`${line}\n`),
+  const { files, badFiles, deletedFiles, omissions, keyErrors } = await verifyBackup(
+    target,
+    catalog,
+    (line) => output.err(`${line}\n`),
   );
   if (badFiles > 0)
     return failWith(output, ExitCode.error, `${badFiles} of ${files} files are corrupt or unreadable`);
+  if (keyErrors.size > 0) return failWith(output, ExitCode.error, [...keyErrors].join("\n"));
   if (omissions > 0) return failWith(output, ExitCode.error, "files are missing");
   const deleted = deletedFiles > 0 ? `, and ${deletedFiles} were deleted during the check` : "";
   output.err(`All ${files} files are intact${deleted}.\n`);
@@ -69,11 +76,15 @@ function simpleText(catalog: Catalog, target: BackupTarget): string {
     windows.flatMap((window, at) => {
       const { from, to, snapshots } = window;
       const gap = at > 0 ? [`  gap between ${timeText(windows[at - 1]!.to)} and ${timeText(from)}`] : [];
+      const files = [...snapshots, ...window.segments.map(({ first }) => first)];
+      const keyIds = new Set(files.map(({ timeline }) => catalog.timelines.get(timeline)?.info?.keyId));
+      const keys = [...keyIds].map((id) => (id === undefined ? "plaintext" : `key ${id}`)).join(" and ");
       const facts = [
         `revisions ${from.revision} to ${to.revision}`,
         `${snapshots.length} ${snapshots.length === 1 ? "snapshot" : "snapshots"}`,
         humanBytes(bytesOf(window)),
         ...(tip.info ? [describeWriter(tip.info)] : []),
+        ...(keys === "plaintext" ? [] : [keys]),
         ...(histories.length > 1 ? [`timeline ${tip.id}`] : []),
       ];
       return [...gap, `${timeText(from)} to ${timeText(to)}: ${facts.join(", ")}`];
@@ -96,10 +107,11 @@ function tables({ histories, timelines }: Catalog): string {
     info?.clusterId ?? "",
     parent === undefined ? "" : `${parent.timeline} from ${parent.index}`,
     humanBytes(bytes),
+    info?.keyId ?? "",
   ]);
   return (
     textTable(["from", "to", "from revision", "to revision", "snapshots", "size", "timeline"], windowRows) +
-    textTable(["timeline", "member", "cluster id", "continues", "size"], timelineRows)
+    textTable(["timeline", "member", "cluster id", "continues", "size", "key"], timelineRows)
   );
 }
 
@@ -118,7 +130,7 @@ function toJson({ histories, timelines }: Catalog): object {
       })),
     ),
     branches: [...timelines.values()].map(({ id, info, parent, bytes }) => {
-      const { clusterId, memberId, memberName, host, beginMs: startMs } = info ?? {};
+      const { clusterId, memberId, memberName, host, beginMs: startMs, keyId } = info ?? {};
       return {
         id,
         clusterId,
@@ -127,6 +139,7 @@ function toJson({ histories, timelines }: Catalog): object {
         host,
         beginMs: startMs,
         parent: linkToJson(parent),
+        keyId,
         bytes,
       };
     }),

@@ -36,8 +36,9 @@ export async function restore(call: CommandCall): Promise<number> {
       throw new Error(`${from} is a file: \`etclite utl snapshot restore\` restores a single snapshot`);
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
+    const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : destination.backupKeyFile;
     const source = {
-      target: await openTarget(from),
+      target: await openTarget(from, keyFile, flags.bool("allow-plaintext")),
       goal,
       timeline: flags.string("timeline") || flags.string("branch") || undefined,
       bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,

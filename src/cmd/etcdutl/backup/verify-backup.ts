@@ -3,6 +3,7 @@ import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog
 import { describeHole } from "../../../backup/histories.ts";
 import { formatName } from "../../../backup/names.ts";
 import {
+  BackupKeyError,
   BadFileError,
   filesOf,
   type LogFile,
@@ -24,6 +25,8 @@ export interface Verification {
    * Number of problems other than bad files that make recovery points unrestorable, such as missing entries.
    */
   omissions: number;
+  /** One message for each timeline that cannot be read with the given keys. */
+  readonly keyErrors: Set<string>;
 }
 
 /** Calls `report` with one line per problem. @throws BackupTargetError if the target is unreachable. */
@@ -32,7 +35,7 @@ export async function verifyBackup(
   catalog: Catalog,
   report: (line: string) => void,
 ): Promise<Verification> {
-  const found = { files: 0, badFiles: 0, deletedFiles: 0, omissions: 0 };
+  const found = { files: 0, badFiles: 0, deletedFiles: 0, omissions: 0, keyErrors: new Set<string>() };
   const countBad = (message: string) => {
     found.files++;
     found.badFiles++;
@@ -43,6 +46,7 @@ export async function verifyBackup(
   for await (const { result } of runAhead(allFiles(target, catalog), verify, ({ bytes }) => bytes)) {
     const bad = await result;
     if (!(bad instanceof BadFileError)) found.files++;
+    else if (bad instanceof BackupKeyError) found.keyErrors.add(bad.message);
     else if (bad.isMissing) found.deletedFiles++;
     else countBad(bad.message);
   }

@@ -1,0 +1,46 @@
+/** Reads and generates key files in the format of `age-keygen`. The age library is loaded on demand. */
+import { createHash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import type { Decrypter, Encrypter } from "age-encryption";
+import { messageOf } from "../lib/caught.ts";
+
+/** The identities of one key file. The first encrypts, and all of them decrypt. */
+export interface BackupKeys {
+  /** One per identity, in the order of the file; at least one. */
+  readonly ids: readonly string[];
+  readonly encrypter: Encrypter;
+  readonly decrypter: Decrypter;
+}
+
+/** Anyone who knows the public key can create valid files, so a backup records only this hash of it. */
+const idOf = (recipient: string): string => createHash("sha256").update(recipient).digest("hex").slice(0, 16);
+
+/** @throws Error if the file is unreadable, has no identity, or has a line that is neither an identity nor a comment. */
+export async function readKeys(path: string): Promise<BackupKeys> {
+  const age = await import("age-encryption");
+  const text = await readFile(path, "utf8").catch((error: unknown) => {
+    throw new Error(`cannot read the backup key file: ${messageOf(error)}`);
+  });
+  const expected = "expected AGE-SECRET-KEY-..., as written by `etclite utl keygen`";
+  const keys = { ids: [] as string[], encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
+  for (const [at, line] of text.split("\n").entries()) {
+    const identity = line.trim();
+    if (identity === "" || identity.startsWith("#")) continue;
+    const recipient = await age.identityToRecipient(identity).catch(() => {
+      // The library's message quotes the secret.
+      throw new Error(`${path}:${at + 1}: invalid backup key: ${expected}`);
+    });
+    if (keys.ids.length === 0) keys.encrypter.addRecipient(recipient);
+    keys.decrypter.addIdentity(identity);
+    keys.ids.push(idOf(recipient));
+  }
+  if (keys.ids.length === 0) throw new Error(`${path} has no backup key: ${expected}`);
+  return keys;
+}
+
+/** Returns the text of a key file with one new X25519 identity. */
+export async function generateKeyFile(): Promise<string> {
+  const age = await import("age-encryption");
+  const identity = await age.generateX25519Identity();
+  return `# etclite backup key ${idOf(await age.identityToRecipient(identity))}\n${identity}\n`;
+}
