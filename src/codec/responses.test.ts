@@ -235,7 +235,7 @@ describe("watch responses", () => {
         compactRevision: Number(message.compactRevision),
         cancelReason: message.cancelReason,
         fragment: message.fragment,
-        events: encodeWatchEvents(message.events.map(plainEvent), 1 + random.below(40)).parts,
+        events: encodeWatchEvents(message.events.map(plainEvent), true, 1 + random.below(40)).parts,
       };
       const bytes = encodeWatchResponse(fields, response);
       assert.deepEqual(bytes, toBinary(pb.WatchResponseSchema, message));

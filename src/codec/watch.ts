@@ -139,23 +139,26 @@ const sharedValueBytesMin = 2048;
  */
 export function encodeWatchEvents(
   events: readonly WatchEvent[],
+  withPrevKv: boolean,
   sharedBytesMin = sharedValueBytesMin,
 ): EventRun {
-  const bodySizes = events.map(eventBodySize);
-  const sizes = bodySizes.map(lengthFieldSize);
+  const sizes: number[] = [];
   let copiedBytes = 0;
-  for (let index = 0; index < events.length; index++) {
-    const { kv, prevKv } = events[index]!;
-    copiedBytes += sizes[index]!;
+  for (const event of events) {
+    const { kind, kv } = event;
+    const prevKv = withPrevKv ? event.prevKv : undefined;
+    const size = lengthFieldSize(eventBodySize(kind, kv, prevKv));
+    sizes.push(size);
+    copiedBytes += size;
     if (kv.value.length >= sharedBytesMin) copiedBytes -= kv.value.length;
     if (prevKv !== undefined && prevKv.value.length >= sharedBytesMin) copiedBytes -= prevKv.value.length;
   }
   const writer = new EventWriter(copiedBytes, sharedBytesMin);
-  for (let index = 0; index < events.length; index++) writer.write(events[index]!, bodySizes[index]!);
+  for (const event of events) writer.write(event.kind, event.kv, withPrevKv ? event.prevKv : undefined);
   return { sizes, parts: writer.finish() };
 }
 
-function eventBodySize({ kind, kv, prevKv }: WatchEvent): number {
+function eventBodySize(kind: WatchEvent["kind"], kv: KeyValue, prevKv: KeyValue | undefined): number {
   return (
     (kind === "delete" ? 2 : 0) +
     keyValueFieldSize(kv) +
@@ -176,8 +179,8 @@ class EventWriter {
     this.#sharedBytesMin = sharedBytesMin;
   }
 
-  write({ kind, kv, prevKv }: WatchEvent, bodySize: number): void {
-    const at = writeLength(this.#buffer, this.#at, 0x5a, bodySize);
+  write(kind: WatchEvent["kind"], kv: KeyValue, prevKv: KeyValue | undefined): void {
+    const at = writeLength(this.#buffer, this.#at, 0x5a, eventBodySize(kind, kv, prevKv));
     this.#at = writeNumberField(this.#buffer, at, 0x08, kind === "delete" ? 1 : 0);
     this.#writeKeyValue(0x12, kv);
     if (prevKv !== undefined) this.#writeKeyValue(0x1a, prevKv);

@@ -264,12 +264,18 @@ export interface Backend {
    */
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
   /**
-   * Returns the versions strictly after `after` and up to `position.revision`, including tombstones, in
+   * Returns the versions strictly after `after` and up to `position.revision` or `upTo`, including tombstones, in
    * (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An empty result
    * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
    * thrown only if no intact row precedes it.
    */
-  history(after: HistoryPosition, limit: number, bytes: number, isLenient?: boolean): Version[];
+  history(
+    after: HistoryPosition,
+    limit: number,
+    bytes: number,
+    isLenient?: boolean,
+    upTo?: number,
+  ): Version[];
   /**
    * Like `history`, but returns the digests of large values without reading or verifying those values. Absent if
    * the backend stores no digests.

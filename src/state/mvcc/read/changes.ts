@@ -84,23 +84,17 @@ function* readBackend(
   versions: Version[],
 ): Steps<ChangeSlice> {
   const { backend, baseRevision } = layers;
+  // The sealed memtable may already be visible in the backend. Its versions are read from the overlay instead.
+  let upTo = baseRevision;
   let position = { revision: after, sub: lastSub };
-  for (;;) {
-    const page = backend.history(position, limits.rows, limits.bytes, true);
-    // The sealed memtable may already be visible in the backend. Its versions are read from the overlay
-    // instead.
-    while (page.length > 0 && page[page.length - 1]!.modRevision > baseRevision) page.pop();
-    if (page.length === 0) return { versions, upTo: baseRevision };
+  for (let pages = 1; ; pages++) {
+    const page = backend.history(position, limits.rows, limits.bytes, true, upTo);
+    if (page.length === 0) return { versions, upTo };
     for (const version of page) versions.push(version);
-    const last = page[page.length - 1]!;
-    position = { revision: last.modRevision, sub: last.sub };
-    const [next] = backend.history(position, 1, 1, true);
-    if (next === undefined || next.modRevision > baseRevision) return { versions, upTo: baseRevision };
-    if (next.modRevision !== last.modRevision) return { versions, upTo: (next.modRevision - 1) as Revision };
-    if (versions[0]!.modRevision !== last.modRevision) {
-      while (versions[versions.length - 1]!.modRevision === last.modRevision) versions.pop();
-      return { versions, upTo: (last.modRevision - 1) as Revision };
-    }
-    yield;
+    // Further pages only complete the last revision.
+    const { modRevision, sub } = page[page.length - 1]!;
+    position = { revision: modRevision, sub };
+    upTo = modRevision;
+    if (pages > 1) yield;
   }
 }

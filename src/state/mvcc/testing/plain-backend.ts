@@ -70,12 +70,18 @@ export class PlainBackend implements Backend {
     return { count: Math.min(rows.length, limit), next: rows[limit]?.key };
   }
 
-  history(after: { revision: Revision; sub: number }, limit: number, bytes: number): Version[] {
+  history(
+    after: { revision: Revision; sub: number },
+    limit: number,
+    bytes: number,
+    _?: boolean,
+    upTo = Infinity,
+  ): Version[] {
     const found: Version[] = [];
     let sum = 0;
     for (let at = this.#firstAfter(after); at < this.#versions.length; at++) {
       const version = this.#versions[at]!;
-      if (found.length >= limit || sum >= bytes) break;
+      if (found.length >= limit || sum >= bytes || version.modRevision > upTo) break;
       found.push(version);
       sum += version.value.length;
     }

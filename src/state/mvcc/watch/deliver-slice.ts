@@ -93,6 +93,9 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
         }
         if (watcher.state !== "ended")
           send(delivery, watcher, batch, !isSynced || saved > revisions + crowdedAbove);
+        // Otherwise the cursor would read its next slice only to discard it.
+        const hasMore = watcher.state === "catchingUp" && cursor.position < lastRevision;
+        if (hasMore && isFull(watcher.stream)) delivery.fallBehind(watcher);
         weight += batch.events.length;
       }
       if (++weight < stepWeight) continue;

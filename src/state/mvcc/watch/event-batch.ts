@@ -1,5 +1,5 @@
 /** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
-import { encodeWatchEvents, type WatchEvent } from "../../../codec/watch.ts";
+import { encodeWatchEvents } from "../../../codec/watch.ts";
 import { EncodedEvents } from "../../../codec/watch-events.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
@@ -33,7 +33,7 @@ export class EventBatch {
     while (encoded.count < this.events.length) {
       if (encoded.count > 0) yield;
       const events = this.#stepFrom(encoded.count);
-      encoded.appendRun(events, encodeWatchEvents(events.map(withPrevKv ? withPrevious : withoutPrevious)));
+      encoded.appendRun(events, encodeWatchEvents(events, withPrevKv));
     }
     if (withPrevKv) this.#withPrevKv = encoded;
     else this.#plain = encoded;
@@ -49,6 +49,3 @@ export class EventBatch {
     return events.slice(first, end);
   }
 }
-
-const withPrevious = ({ kind, kv, prevKv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv });
-const withoutPrevious = ({ kind, kv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv: undefined });

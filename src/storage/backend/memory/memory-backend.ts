@@ -13,6 +13,7 @@ import type {
   BinaryKey,
   CompactionPace,
   CompactionProgress,
+  HistoryPosition,
   KeyMetadata,
   KeySpan,
   ScanOptions,
@@ -128,16 +129,16 @@ export class MemoryBackend implements Backend {
     return { count, next: undefined };
   }
 
-  history(after: { revision: Revision; sub: number }, limit: number, bytes: number): Version[] {
+  history(after: HistoryPosition, limit: number, bytes: number, _?: boolean, upTo = Infinity): Version[] {
     this.#throwIfClosed();
+    const last = Math.min(upTo, this.#position.revision);
     const found: Version[] = [];
     let { revision, sub } = after;
     let size = 0;
     for (;;) {
       const block = this.#history.after(revision, sub);
       for (const version of block) {
-        if (found.length >= limit || size >= bytes || version.modRevision > this.#position.revision)
-          return found;
+        if (found.length >= limit || size >= bytes || version.modRevision > last) return found;
         found.push(version);
         size += version.key.length + version.value.length;
         revision = version.modRevision;

@@ -66,10 +66,16 @@ export class ListReader {
   }
 
   /** @see Backend.history */
-  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
+  history(
+    after: HistoryPosition,
+    limit: number,
+    bytes: number,
+    isLenient: boolean,
+    upTo?: number,
+  ): Version[] {
     const versions: Version[] = [];
     try {
-      this.#readHistory(versions, after, { limit, bytes }, (row) => this.#versionOf(row, isLenient));
+      this.#readHistory(versions, after, { limit, bytes, upTo }, (row) => this.#versionOf(row, isLenient));
     } catch (error) {
       if (!isLenient || versions.length === 0) throw error;
     }
@@ -89,7 +95,7 @@ export class ListReader {
   #readHistory(
     versions: Version[],
     after: HistoryPosition,
-    { limit, bytes }: { readonly limit: number; readonly bytes: number },
+    { limit, bytes, upTo = Infinity }: { limit: number; bytes: number; upTo?: number | undefined },
     versionOf: (row: LogRow) => Version,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
@@ -105,12 +111,12 @@ export class ListReader {
       if (row.main > compactRevision) expected = row.seq + 1;
       if (row.sub === 0)
         this.#revisionEnd = { seq: row.seq - 1, main: row.main - 1, sub: Number.MAX_SAFE_INTEGER };
+      if (row.main > upTo) return;
       const version = versionOf(row);
       versions.push(version);
       size += row.key.length + version.value.length;
-      if (size < bytes && versions.length < limit) continue;
-      this.#historyEnd = { seq: row.seq, main: row.main, sub: row.sub };
-      return;
+      this.#historyEnd = row;
+      if (size >= bytes || versions.length >= limit) return;
     }
     if (expected !== undefined && expected <= writtenSeq) {
       throw this.#gapError(expected, writtenSeq + 1);

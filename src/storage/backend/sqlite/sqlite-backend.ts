@@ -266,13 +266,13 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#counts.count(span, atRevision, limit));
   }
 
-  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false, upTo?: number): Version[] {
     try {
-      return this.#read(() => this.#lists.history(after, limit, bytes));
+      return this.#read(() => this.#lists.history(after, limit, bytes, false, upTo));
     } catch (error) {
       // Nothing is skipped for an error that may be transient.
       if (!isLenient || !(error instanceof BackendCorruptError) || error.isUnconfirmed) throw error;
-      return this.#read(() => this.#lists.history(after, limit, bytes, true));
+      return this.#read(() => this.#lists.history(after, limit, bytes, true, upTo));
     }
   }
 
