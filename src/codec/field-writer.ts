@@ -58,6 +58,7 @@ export class FieldWriter {
   }
 
   *finish(): Steps<Uint8Array> {
+    if (this.#offsets.length === 0) return this.#buffer.slice(0, this.#length);
     const message = new Uint8Array(this.#length + this.#prefixBytes);
     let from = 0;
     let at = 0;

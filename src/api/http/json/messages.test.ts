@@ -21,6 +21,7 @@ import {
   WatchResponseSchema,
 } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { randomMessage } from "../../../codec/testing/random-message.ts";
+import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { finish } from "../../../lib/steps.ts";
 import { parseInSteps } from "./parse-in-steps.ts";
@@ -227,6 +228,12 @@ describe("JSON transcoding", () => {
     const deep = `${'{"success":[{"request_txn":'.repeat(50_000)}{}${"}]}".repeat(50_000)}`;
     const splitter = new ValueSplitter(1e9);
     assert.throws(() => [...splitter.push(encode(deep))], /exceeded max depth/);
+    const nested = (depth: number) =>
+      finish(
+        parse(TxnRequestSchema, `${'{"success":[{"request_txn":'.repeat(depth)}{}${"}]}".repeat(depth)}`),
+      );
+    decodeTxnRequest(nested(500));
+    assert.throws(() => nested(501), { code: 3, message: /exceeded maximum recursion depth/ });
   });
 });
 

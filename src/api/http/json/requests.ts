@@ -13,6 +13,7 @@ import {
 } from "@bufbuild/protobuf";
 import { reflect } from "@bufbuild/protobuf/reflect";
 import { FieldWriter } from "../../../codec/field-writer.ts";
+import { messageDepthLimit } from "../../../codec/protowire-read.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import { parseInSteps } from "./parse-in-steps.ts";
 import { invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
@@ -24,6 +25,8 @@ export type BytesOf = (text: string) => Uint8Array | undefined;
 const singleStepBytesMax = 8 * 1024;
 const messagesPerStep = 256;
 const valuesPerStep = 2048;
+/** Above this size, a text or a string is processed one pass per step. */
+const passBytesMax = 256 * 1024;
 
 /**
  * Maximum size in bytes of a JSON request, given the limit for its protobuf form. The margin covers base64
@@ -71,10 +74,15 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  */
 export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromBase64): Steps<Uint8Array> {
   const conversion = new Conversion(bytesOf);
+  const isLarge = json.bytes.length > passBytesMax;
   try {
+    if (isLarge) yield;
     const text = utf8.decode(json.bytes);
-    const isLong = json.valueCount > valuesPerStep;
-    yield* conversion.message(desc, isLong ? yield* parseInSteps(text, parseExactly) : parseExactly(text));
+    if (isLarge) yield;
+    const value =
+      json.valueCount > valuesPerStep ? yield* parseInSteps(text, parseExactly) : parseExactly(text);
+    if (isLarge) yield;
+    yield* conversion.message(desc, value, 0);
   } catch (error) {
     throw invalidJson((error as Error).message);
   }
@@ -107,13 +115,14 @@ class Conversion {
     this.#bytesOf = bytesOf;
   }
 
-  *message(desc: DescMessage, json: unknown): Steps<void> {
+  *message(desc: DescMessage, json: unknown, depth: number): Steps<void> {
+    if (depth > messageDepthLimit) throw new Error("exceeded maximum recursion depth");
     if (++this.#messageCount % messagesPerStep === 0) yield;
     if (typeof json !== "object" || json === null || Array.isArray(json))
       throw new Error(`expected an object for ${desc.typeName}`);
     // Nested messages are left empty here, so that the library still checks lists and oneofs.
     const shallow: Record<string, unknown> = {};
-    const nested = new Map<DescField, unknown[]>();
+    const nested: [DescField, unknown[]][] = [];
     for (const name of Object.keys(json)) {
       const value = (json as Record<string, unknown>)[name];
       const field = desc.fields.find((field) => field.name === name || field.jsonName === name);
@@ -123,7 +132,7 @@ class Conversion {
         // Unlike protojson, the library would count null as the oneof's value.
         if (field.oneof === undefined) shallow[name] = null;
       } else if (field.message !== undefined) {
-        nested.set(field, Array.isArray(value) ? value : [value]);
+        nested.push([field, Array.isArray(value) ? value : [value]]);
         shallow[name] = Array.isArray(value) ? [] : {};
       } else if (Array.isArray(value)) {
         shallow[name] = [];
@@ -132,15 +141,20 @@ class Conversion {
           const items = value.slice(at, at + valuesPerStep).map((item) => this.#scalar(field, item));
           this.writer.fields(toBinary(desc, fromJson(desc, { [name]: items as JsonValue }, lenient)));
         }
-      } else shallow[name] = this.#scalar(field, value);
+      } else {
+        shallow[name] = this.#scalar(field, value);
+        if (typeof value === "string" && value.length > passBytesMax) yield;
+      }
     }
     const message = fromJson(desc, shallow as JsonValue, lenient);
-    for (const field of nested.keys()) reflect(desc, message).clear(field);
-    this.writer.fields(toBinary(desc, message));
+    for (const [field] of nested) reflect(desc, message).clear(field);
+    const encoded = toBinary(desc, message);
+    if (encoded.length > passBytesMax) yield;
+    this.writer.fields(encoded);
     for (const [field, items] of nested) {
       for (const item of items) {
         this.writer.begin(field.number);
-        yield* this.message(field.message!, item);
+        yield* this.message(field.message!, item, depth + 1);
         this.writer.end();
       }
     }

@@ -70,7 +70,7 @@ export class ValueSplitter {
         throw invalidJson(`expected an object, got ${goQuote(String.fromCharCode(chunk[start]!))}`);
       }
       at = this.#scan(chunk, start, Math.min(pauseAt, chunk.length));
-      this.#buffer(chunk.subarray(start, at));
+      this.#buffer(at - start === chunk.length ? chunk : chunk.subarray(start, at));
       if (this.#depth === 0) yield this.#take();
     }
   }
@@ -86,10 +86,13 @@ export class ValueSplitter {
   /** Returns the offset after the current object, or `end` if the object continues. */
   #scan(chunk: Uint8Array, start: number, end: number): number {
     for (let at = start; at < end; at++) {
-      const code = chunk[at]!;
+      let code = chunk[at]!;
       if (this.#isEscaped) this.#isEscaped = false;
-      else if (code === quote) this.#isInString = !this.#isInString;
-      else if (this.#isInString) this.#isEscaped = code === backslash;
+      else if (this.#isInString) {
+        while (code !== quote && code !== backslash && at + 1 < end) code = chunk[++at]!;
+        this.#isEscaped = code === backslash;
+        this.#isInString = code !== quote;
+      } else if (code === quote) this.#isInString = true;
       else if (code === colon) this.#memberCount++;
       else if (code === comma) this.#valueCount++;
       else if (code === openObject || code === openArray) {
