@@ -22,3 +22,9 @@ export type LeaseId = Branded<bigint, "LeaseId">;
 export const noLease = 0n as LeaseId;
 /** No member; `None` in etcd's raft library. */
 export const noMember = 0n as MemberId;
+
+/** The upper half of a witness's ID ("witn"). Raft's configuration holds only IDs, so the ID itself says that a voter is a witness. */
+const witnessPrefix = 0x7769_746en;
+export const isWitnessId = (id: MemberId): boolean => id >> 32n === witnessPrefix;
+export const newWitnessId = (random: bigint): MemberId =>
+  ((witnessPrefix << 32n) | BigInt.asUintN(32, random)) as MemberId;

@@ -25,7 +25,7 @@ export type CampaignKind = "preElection" | "election" | "transfer";
 /** Starts an election if this member is eligible. */
 export function hup(raft: Raft, kind: CampaignKind): void {
   const { logger } = raft.config;
-  if (raft.role === "leader") return;
+  if (raft.role === "leader" || raft.isStalled) return;
   if (!raft.promotable) {
     logger.warn(`${raft.name} is unpromotable and can not campaign`);
     return;
@@ -38,10 +38,11 @@ export function hup(raft: Raft, kind: CampaignKind): void {
     return;
   }
   logger.info(`${raft.name} is starting a new election at term ${raft.term}`);
-  campaign(raft, kind);
+  // The pre-vote decides between the peer and the witness.
+  campaign(raft, kind === "election" && raft.tracker.witness !== undefined ? "preElection" : kind);
 }
 
-function hasUnappliedConfChange(raft: Raft): boolean {
+export function hasUnappliedConfChange(raft: Raft): boolean {
   for (const entry of raft.log.committedAfter(Math.max(raft.log.applied, raft.confIndex))) {
     if (entry.type !== EntryType.normal) return true;
   }

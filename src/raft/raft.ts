@@ -76,6 +76,13 @@ export class Raft {
   /** The current election timeout, randomized in [electionTicks, 2 * electionTicks) (Raft paper, 5.2). */
   randomizedElectionTicks = 0;
 
+  /** Ticks for which a write has been in flight without any completing. */
+  writeTicks = 0;
+  /** Whether a pre-vote from the witness is awaited. */
+  hasAskedWitness = false;
+  /** Whether the server is shutting down, so that a solo term would lock the peer out. */
+  isStopping = false;
+
   // Leader state.
   /** The target of the leadership transfer in progress (dissertation 3.10). */
   leadTransferee: MemberId = noMember;
@@ -143,6 +150,11 @@ export class Raft {
     return this.tracker.isVoter(this.id) && !this.log.installingSnapshot;
   }
 
+  /** Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of elections. */
+  get isStalled(): boolean {
+    return this.tracker.witness !== undefined && this.writeTicks >= this.config.electionTicks;
+  }
+
   /**
    * Queues a message from this member in its current term. Messages that assert durable state wait for
    * pending writes; all others go into the next Ready.
@@ -190,6 +202,7 @@ export class Raft {
     this.resetElectionTimeout();
     this.leadTransferee = noMember;
     this.leavingTicks = 0;
+    this.hasAskedWitness = false;
     this.pendingConfIndex = 0 as RaftIndex;
     this.uncommittedBytes = 0;
     this.readOnly = new ReadOnly();
@@ -202,7 +215,9 @@ export class Raft {
 
   resetElectionTimeout(): void {
     const { electionTicks, randomBelow } = this.config;
-    this.randomizedElectionTicks = electionTicks + randomBelow(electionTicks);
+    // The one follower of a pair has no rival, and needs the time for the witness.
+    const spread = this.tracker.witness === undefined ? electionTicks : Math.ceil(electionTicks / 2);
+    this.randomizedElectionTicks = electionTicks + randomBelow(spread);
   }
 
   /**

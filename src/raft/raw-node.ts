@@ -29,6 +29,7 @@ import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 import { oldestNeededIndex, trimLog } from "./trim-log.ts";
+import { askPeerToGoSolo } from "./witness.ts";
 
 /** The reason why a ReadIndex request was rejected. */
 export type ReadRejection = "no leader" | "too many pending reads";
@@ -65,6 +66,10 @@ export class RawNode {
   /** Whether this member may lack entries or a vote that it has acknowledged (recovery.ts). */
   get isRecovering(): boolean {
     return this.raft.recovery !== undefined;
+  }
+  /** Whether this member leads a term that the witness has granted, and so is a quorum by itself. */
+  get isSolo(): boolean {
+    return this.raft.tracker.isSolo;
   }
   /** The voters that must respond before the recovery can continue. */
   get awaitedVoters(): MemberId[] {
@@ -174,7 +179,8 @@ export class RawNode {
     const { raft } = this;
     if (isLocal(message.type)) return;
     if (message.from === raft.id && !isForwardable(message.type)) return;
-    if (isResponse(message.type) && !raft.tracker.progress.has(message.from)) return;
+    const { progress, witness } = raft.tracker;
+    if (isResponse(message.type) && !progress.has(message.from) && message.from !== witness) return;
     step(raft, message);
   }
 
@@ -213,6 +219,7 @@ export class RawNode {
     for (;;) {
       const record = log.inFlight.shift(token);
       if (record === undefined) break;
+      raft.writeTicks = 0;
       if (record.snapshotIndex > 0) log.snapshotInstalled(record.snapshotIndex);
       log.stableTo(record.lastIndex);
       for (const message of record.deferredMessages) {
@@ -275,12 +282,20 @@ export class RawNode {
     step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
   }
 
+  /** Call before a shutdown if there is a witness. The peer goes solo, and this member no longer does. */
+  prepareToStop(): void {
+    this.raft.isStopping = true;
+    askPeerToGoSolo(this.raft);
+  }
+
   /** Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore alive. */
   reportReceiving(id: MemberId): void {
     const { raft } = this;
     const progress = raft.tracker.progress.get(id);
-    if (raft.role === "leader" && progress !== undefined) progress.recentActive = true;
-    else if (raft.role === "follower" && raft.leader === id) receivingFromLeader(raft);
+    if (raft.role === "leader" && progress !== undefined) {
+      progress.recentActive = true;
+      progress.silentTicks = 0;
+    } else if (raft.role === "follower" && raft.leader === id) receivingFromLeader(raft);
   }
 
   /** Reports that a message to member `id` could not be delivered. */

@@ -22,12 +22,16 @@ import type { Raft } from "./raft.ts";
 import { recordTerm } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
+import { stepWitness } from "./witness.ts";
 
 /** Handles a message from another member (or this member's own vote). */
 export function step(raft: Raft, received: Message): void {
   const isVoteResponse = received.type === MessageType.voteResp || received.type === MessageType.preVoteResp;
   const isConditional = isVoteResponse && sameBytes(received.context, conditionalContext);
   const message = isConditional ? { ...received, reject: false, context: conditionalContext } : received;
+  const isVoteRequest = message.type === MessageType.vote || message.type === MessageType.preVote;
+  // A pre-vote would be followed by a vote that never becomes durable.
+  if (isVoteRequest && raft.isStalled) return;
   if (isVoteResponse && message.reject) recordPeerCommit(raft, message);
   if (message.type === MessageType.preVoteResp) recordTerm(raft, message);
   if (message.term > raft.term) {
@@ -36,22 +40,19 @@ export function step(raft: Raft, received: Message): void {
     handleLowerTerm(raft, message);
     return;
   }
-  if (message.type === MessageType.vote || message.type === MessageType.preVote) {
+  if (isVoteRequest) {
     handleVoteRequest(raft, message);
     return;
   }
   if (isVoteResponse && message.reject && raft.role !== "leader") learnCommit(raft, message);
-  switch (raft.role) {
-    case "leader":
-      stepLeader(raft, message);
-      break;
-    case "follower":
-      stepFollower(raft, message);
-      break;
-    default:
-      stepCandidate(raft, message);
-  }
+  if (raft.tracker.witness === undefined || !stepWitness(raft, message)) stepRole(raft, message);
   releaseProposals(raft);
+}
+
+function stepRole(raft: Raft, message: Message): void {
+  if (raft.role === "leader") stepLeader(raft, message);
+  else if (raft.role === "follower") stepFollower(raft, message);
+  else stepCandidate(raft, message);
 }
 
 /** Whether the type is sent only by leaders. */

@@ -7,12 +7,15 @@ import type { Raft } from "./raft.ts";
 import { tickRecovery } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
+import { tickWitness } from "./witness.ts";
 
 export function tick(raft: Raft): void {
   raft.ticks++;
+  raft.writeTicks = raft.log.inFlight.empty ? 0 : raft.writeTicks + 1;
   if (raft.recovery !== undefined) tickRecovery(raft, raft.recovery);
   if (raft.role === "leader") tickLeader(raft);
   else tickElection(raft);
+  if (raft.tracker.witness !== undefined) tickWitness(raft);
   // A leadership transfer may have timed out.
   releaseProposals(raft);
 }

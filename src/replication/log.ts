@@ -79,7 +79,7 @@ export interface ReplicatedLog {
    */
   transferLeadership(target?: MemberId): Promise<void>;
 
-  /** Set if a member that stops gives up its membership. Call before `stop`. Never rejects. */
+  /** Lets the other members continue without this one. Call before `stop`. Never rejects. */
   leave?(): Promise<void>;
 
   /**

@@ -88,4 +88,5 @@ export const noPeers: Peers = {
   leaseTimes: unreachable,
   promote: unreachable,
   join: unreachable,
+  witnessStatus: unreachable,
 };

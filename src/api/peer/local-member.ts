@@ -9,6 +9,7 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
 import type { IncomingSnapshot } from "../../replication/raft/receive-snapshot.ts";
 import type { SnapshotSpace } from "../../replication/raft/snapshot-space.ts";
+import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import type { AuditLog } from "../../server/audit/audit-log.ts";
 import type { StoreHashes } from "../../server/corruption/store-hashes.ts";
 import type { LeaseCalls } from "../../server/leases/lease-calls.ts";
@@ -39,6 +40,7 @@ export interface LocalRaftLog {
   /** Called when a peer reports that this member was removed from the cluster. The member must stop. */
   wasRemoved(): void;
 
+  readonly witness?: { inspectHere(): Promise<WitnessStatus> };
   readonly reconfiguration: {
     /** Promotes a learner and returns the resulting members. Rejects with etcd's errors. */
     promoteHere(id: MemberId): Promise<Member[]>;

@@ -14,6 +14,7 @@ import { messageName } from "../../raft/message.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
 import type { OutgoingSnapshot } from "../../replication/raft/options.ts";
 import type { IncomingSnapshot } from "../../replication/raft/receive-snapshot.ts";
+import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
 import type { LeaseTimes, MaintenanceTask, PeerHash, Peers } from "../../server/peers.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
@@ -36,6 +37,7 @@ import { fetchLeaseTimes, promote, renewLeases } from "./requests/leader.ts";
 import { fetchReport } from "./requests/report.ts";
 import { fetchVersions } from "./requests/versions.ts";
 import type { SnapshotDir } from "./snapshot/snapshot-dir.ts";
+import { fetchWitnessStatus } from "./witness.ts";
 
 /** The leader may wait two election timeouts before it admits a member. */
 const joinTimeoutMs = 30_000;
@@ -219,6 +221,10 @@ export class PeerTransport implements Peers {
 
   maintain(member: Member, task: MaintenanceTask): Promise<void> {
     return requestMaintenance(this.#routed(member), task, this.local, this.#requestOptions);
+  }
+
+  witnessStatus(member: Member): Promise<WitnessStatus | undefined> {
+    return fetchWitnessStatus(this.#routed(member), this.local, this.#requestOptions);
   }
 
   backupCheckpoint(member: Member): Promise<string> {

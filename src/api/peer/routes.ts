@@ -29,6 +29,7 @@ import type { PeerTransport } from "./peer-transport.ts";
 import { pipelinePath } from "./pipeline.ts";
 import { probingPath } from "./prober.ts";
 import { snapshotPath } from "./snapshot/snapshot-uploader.ts";
+import { handleWitness, witnessPath } from "./witness.ts";
 
 export interface PeerRoutesOptions {
   readonly transport: PeerTransport;
@@ -79,6 +80,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
     if (path === auditLinesPath) return handleAuditLines(exchange, member);
     if (path.startsWith(maintenancePath)) return handleMaintenance(exchange, local, member);
+    if (path === witnessPath && member.log.witness) return handleWitness(exchange, local, member.log.witness);
     if (path === reportPath) return handleReport(exchange, member);
     if (path === backupCheckpointPath) return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
     if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);

@@ -10,6 +10,7 @@ import { transferLeader } from "./transfer.ts";
 
 export function stepLeader(raft: Raft, message: Message): void {
   const progress = raft.tracker.progress.get(message.from);
+  if (progress !== undefined) progress.silentTicks = 0;
   switch (message.type) {
     case MessageType.prop:
       // On a slow link, the follower's responses wait behind its proposals.

@@ -5,7 +5,7 @@ import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { noMember, type RaftIndex } from "../../lib/ids.ts";
+import { type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
 
 /** The reason why a batch of proposals was rejected. No entry of a rejected batch is appended. */
@@ -91,6 +91,14 @@ export function checkConfChange(raft: Raft, entry: Entry): string | undefined {
   if (pendingConfIndex > log.applied) {
     return `possible unapplied conf change at index ${pendingConfIndex} (applied to ${log.applied})`;
   }
+  // Its peer is not eligible, and may be down.
+  const isNeeded = (id: MemberId) =>
+    id === raft.id || (id === tracker.witness && tracker.voterIds().length > 1);
+  if (
+    tracker.isSolo &&
+    change.changes.some(({ type, nodeId }) => type === ConfChangeType.removeNode && isNeeded(nodeId))
+  )
+    return "a solo leader needs itself and the witness";
   const leave = leavesJoint(change);
   if (tracker.isJoint && !leave) return "must transition out of joint config first";
   if (!tracker.isJoint && leave) return "not in joint state; refusing empty conf change";

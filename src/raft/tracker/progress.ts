@@ -40,6 +40,13 @@ export class Progress {
   unreadableAfter = -1;
   /** How far the last probe stepped back among entries that are not in memory. */
   probeStep = 1;
+  // With a witness (witness.ts): ticks since the last message, and since `match` advanced while it is behind.
+  silentTicks = 0;
+  stillTicks = 0;
+  /** The index that the member is being timed to reach, and for how many ticks it has been. */
+  awaitedIndex = 0;
+  awaitedTicks = 0;
+  keptUpTicks = 0;
   isLearner: boolean;
   readonly inflights: Inflights;
 
@@ -100,6 +107,7 @@ export class Progress {
   acknowledge(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
+    this.stillTicks = 0;
     this.next = Math.max(this.next, index + 1);
     this.paused = false;
     return true;

@@ -1,7 +1,7 @@
 /** Tracks the current configuration and each member's progress and vote. */
 
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
-import type { MemberId } from "../../lib/ids.ts";
+import { isWitnessId, type MemberId } from "../../lib/ids.ts";
 import { jointIndex, jointVote } from "../quorum/joint.ts";
 import type { VoteResult } from "../quorum/majority.ts";
 import type { InflightLimits } from "./inflights.ts";
@@ -15,6 +15,9 @@ export class Tracker {
   readonly #votes = new Map<MemberId, boolean>();
   /** The voters whose votes count only in a unanimous election. */
   readonly #conditional = new Set<MemberId>();
+  #witness: MemberId | undefined;
+  /** This member, while it leads a term that the witness has granted. The witness then acknowledges whatever this member does. */
+  soloLeader: MemberId | undefined;
   readonly #match = (id: MemberId): number => this.#progress.get(id)?.match ?? 0;
   readonly #vote = (id: MemberId): boolean | undefined => this.#votes.get(id);
 
@@ -30,6 +33,15 @@ export class Tracker {
     return this.#progress;
   }
 
+  /** The voter that is a witness, if any. It is no member, and has no progress. */
+  get witness(): MemberId | undefined {
+    return this.#witness;
+  }
+
+  get isSolo(): boolean {
+    return this.soloLeader !== undefined;
+  }
+
   /** Number of members, including learners. */
   get size(): number {
     return this.#progress.size;
@@ -43,8 +55,9 @@ export class Tracker {
     return this.#config.voters.includes(id) || this.#config.votersOutgoing.includes(id);
   }
 
-  /** Returns the distinct voters of both sets in ascending order. */
+  /** Returns the distinct voters of both sets in ascending order, without the witness. */
   voterIds(): readonly MemberId[] {
+    if (this.#witness !== undefined) return this.#config.voters.filter((id) => id !== this.#witness);
     if (!this.isJoint) return this.#config.voters;
     return sortIds([...new Set([...this.#config.voters, ...this.#config.votersOutgoing])]);
   }
@@ -57,6 +70,10 @@ export class Tracker {
     const old = this.#progress;
     const learners = new Set(config.learners);
     const ids = new Set([...config.voters, ...config.votersOutgoing, ...config.learners]);
+    const witness = config.voters.find(isWitnessId);
+    if (witness !== undefined) ids.delete(witness);
+    if (witness !== this.#witness) this.soloLeader = undefined;
+    this.#witness = witness;
     this.#config = config;
     this.#progress = new Map();
     for (const id of sortIds([...ids])) {
@@ -75,6 +92,7 @@ export class Tracker {
 
   /** Resets every member's progress for a new term. */
   resetProgress(lastIndex: number): void {
+    this.soloLeader = undefined;
     for (const [id, { isLearner }] of this.#progress) {
       this.#progress.set(id, new Progress({ match: 0, next: lastIndex + 1, isLearner, limits: this.limits }));
     }
@@ -82,17 +100,22 @@ export class Tracker {
 
   /** Returns the highest index that is durable on a quorum. */
   committed(): number {
-    return jointIndex(this.#config, this.#match);
+    return this.quorumOf(this.#match);
   }
 
-  /** Returns the highest value of `acked` that a quorum has reached. */
+  /** Returns the highest value of `acked` that a quorum has reached. `acked` is called only for members. */
   quorumOf(acked: (id: MemberId) => number): number {
-    return jointIndex(this.#config, acked);
+    const { witness, soloLeader } = this;
+    if (witness === undefined) return jointIndex(this.#config, acked);
+    const witnessed = soloLeader === undefined ? 0 : acked(soloLeader);
+    return jointIndex(this.#config, (id) => (id === witness ? witnessed : acked(id)));
   }
 
   quorumActive(): boolean {
-    const active = (id: MemberId) => this.#progress.get(id)?.recentActive === true;
-    return jointVote(this.#config, active) === "won";
+    // A leader that may still go solo gets one more election timeout for that.
+    const isActive = ({ recentActive, wasActive }: Progress) =>
+      recentActive || (wasActive && this.#witness !== undefined);
+    return this.quorumOf((id) => Number(isActive(this.#progress.get(id)!))) > 0;
   }
 
   resetVotes(): void {
@@ -111,7 +134,7 @@ export class Tracker {
       this.#votes.set(id, granted);
       if (isConditional) this.#conditional.add(id);
     }
-    if (this.voterIds().every(this.#vote)) return "won";
+    if (this.voterIds().every(this.#vote)) return jointVote(this.#config, this.#vote);
     return jointVote(this.#config, (voter) => (this.#conditional.has(voter) ? undefined : this.#vote(voter)));
   }
 }

@@ -6,7 +6,7 @@
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
-import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
+import { type ClusterId, isWitnessId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { finish } from "../../lib/steps.ts";
 import type { RaftConfig } from "../../raft/config.ts";
@@ -25,7 +25,7 @@ import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-me
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
-import { forceNewCluster } from "./force-new-cluster.ts";
+import { forceNewCluster, membersAfter } from "./force-new-cluster.ts";
 import type { Identity } from "./identity.ts";
 import {
   type ClusterFinder,
@@ -37,6 +37,7 @@ import {
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { reconcile } from "./reconcile.ts";
+import { deleteRecord } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
@@ -293,6 +294,9 @@ async function restart(options: RaftBootstrapOptions, recovered: RecoveredState)
   const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };
   const start = { snapshot, applied: appliedIndex, confState };
   if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: unapplied };
+  // Otherwise the witness could elect the former peer too.
+  const witnessId = [...membersAfter(confState, unapplied).voters].find(isWitnessId);
+  if (witnessId !== undefined) await deleteRecord(options, witnessId);
   const { hardState } = contents;
   const agedLeases = finish(recovered.lessor.listCheckpointed());
   const forced = forceNewCluster({ ...start, localId, hardState, entries: unapplied, agedLeases });

@@ -19,7 +19,10 @@ function createDeparture(applied: Applied, checksPeers = true, moreVoters: reado
   }));
   const clock = new FakeClock();
   const departure = new Departure({
-    cluster: { localId: 1n, members: () => members } as unknown as Cluster,
+    cluster: {
+      localId: 1n,
+      voters: () => members.filter(({ isLearner }) => !isLearner),
+    } as unknown as Cluster,
     peers: {
       report: async ({ name }: Member) => {
         // The peer hangs with its connections open.

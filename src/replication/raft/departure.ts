@@ -104,7 +104,7 @@ export class Departure {
 
   #otherVoters(): Member[] {
     const { cluster } = this.#options;
-    return cluster.members().filter(({ id, isLearner }) => id !== cluster.localId && !isLearner);
+    return cluster.voters().filter(({ id }) => id !== cluster.localId);
   }
 
   async #waitForAll(): Promise<void> {

@@ -67,7 +67,7 @@ export class LeaderTransfer {
       logger.info("skipped leadership transfer; local server is not leader", ids);
       return;
     }
-    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    const voters = cluster.voters();
     if (voters.length <= 1) {
       logger.info("skipped leadership transfer for single voting member cluster", ids);
       return;
@@ -91,7 +91,7 @@ export class LeaderTransfer {
       took: formatGoDuration(ownMs),
       "followers-took": formatGoDuration(Math.round(followersMs)),
     });
-    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    const voters = cluster.voters();
     await this.#transferToBestVoter(
       voters.map(({ id }) => id),
       ids,
@@ -102,7 +102,7 @@ export class LeaderTransfer {
   /** Transfers leadership away from a leader whose disk is full. Never rejects. */
   async onDiskFull(timeoutMs: number): Promise<void> {
     const { cluster, node, logger } = this.#options;
-    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    const voters = cluster.voters();
     if (node.leader !== cluster.localId || voters.length <= 1) return;
     const ids = { "local-member-id": formatId(cluster.localId) };
     logger.warn("leader's disk is full; transferring leadership", ids);

@@ -7,7 +7,7 @@ import type { ConfChange } from "../../codec/conf-change.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { MemberId } from "../../lib/ids.ts";
+import { isWitnessId, type MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { clusterVersion } from "../../lib/versions.ts";
@@ -25,6 +25,7 @@ import type { Departure } from "./departure.ts";
 import type { RaftPeers, RaftSettings } from "./options.ts";
 import type { RaftLoop } from "./raft-loop.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
+import type { Witness } from "./witness/witness.ts";
 
 /** A learner is ready to vote once it has this fraction of the leader's log. */
 const readyRatio = 0.9;
@@ -42,6 +43,7 @@ export interface MemberChangesOptions {
   readonly settings: Pick<RaftSettings, "strictReconfigCheck">;
   readonly leaderCalls: LeaderCalls;
   readonly departure: Departure;
+  readonly witness: Pick<Witness, "checkRemoval">;
   readonly loop: Pick<RaftLoop, "process">;
 }
 
@@ -76,6 +78,7 @@ export class MemberChanges implements Reconfiguration {
         "etclite: this member is corrupt; if that lasts, run `etclite utl repair` before adding members";
       throw new EtcdError(GrpcCode.failedPrecondition, message);
     }
+    if (!isLearner) this.#options.cluster.checkNewVoter();
     const id = computeMemberId(sha1, peerUrls, "", Math.floor(clock.wallMs() / 1000));
     const member: Member = { id, peerUrls, isLearner, name, clientUrls: [] };
     this.#checkStrictly("member add", id, (context) => checkAdd(context, isLearner));
@@ -84,8 +87,10 @@ export class MemberChanges implements Reconfiguration {
   }
 
   async remove(id: MemberId): Promise<Member[]> {
+    const { cluster, departure, witness } = this.#options;
+    if (isWitnessId(id)) throw errors.memberNotFound();
+    if (cluster.witnessId !== undefined) await witness.checkRemoval(id);
     this.#checkStrictly("member remove", id, (context) => checkRemove(context, id));
-    const { cluster, departure } = this.#options;
     if (id !== cluster.localId) return this.#configure(ConfChangeType.removeNode, id, "");
     await departure.check();
     // A leader that is also leaving may not notify this member that its removal is committed; another peer
@@ -96,6 +101,14 @@ export class MemberChanges implements Reconfiguration {
     return cluster.members().filter((member) => member.id !== id);
   }
 
+  /** Adds or removes a witness. An etcd member that replays these entries later needs a URL in the first. */
+  changeWitness(change: "add" | "remove", id: MemberId): Promise<Member[]> {
+    if (change === "remove") return this.#configure(ConfChangeType.removeNode, id, "");
+    const peerUrls = ["http://witness.invalid:2380"];
+    const context = memberToJson({ id, peerUrls, isLearner: false, name: "", clientUrls: [] });
+    return this.#configure(ConfChangeType.addNode, id, context);
+  }
+
   async update(id: MemberId, peerUrls: readonly string[]): Promise<Member[]> {
     const member: Member = { id, peerUrls, isLearner: false, name: "", clientUrls: [] };
     return this.#configure(ConfChangeType.updateNode, id, memberToJson(member));
@@ -104,6 +117,7 @@ export class MemberChanges implements Reconfiguration {
   /** Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with the caller's `token`. */
   async promote(id: MemberId, token?: string): Promise<Member[]> {
     const { leaderCalls, cluster, peers } = this.#options;
+    if (cluster.member(id)?.isLearner) cluster.checkNewVoter();
     const finalErrors = [
       "learnerNotReady",
       "memberNotFound",

@@ -27,7 +27,7 @@ const noWatchers = Uint8Array.of(1);
 export interface OutboxOptions {
   readonly node: Pick<
     RawNode,
-    "id" | "role" | "term" | "confState" | "lastIndex" | "stableIndex" | "hasPendingReads"
+    "id" | "role" | "term" | "confState" | "lastIndex" | "stableIndex" | "hasPendingReads" | "isSolo"
   >;
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly electionTicks: number;
@@ -169,7 +169,8 @@ export class Outbox {
 
   /** The number of peers that form a quorum with the leader. All of them while the configuration is changing. */
   get #peersInQuorum(): number {
-    const { confState, id } = this.#options.node;
+    const { confState, id, isSolo } = this.#options.node;
+    if (isSolo) return 0;
     const { voters, votersOutgoing } = confState;
     return votersOutgoing.length === 0 && voters.includes(id)
       ? quorumOf(voters.length) - 1

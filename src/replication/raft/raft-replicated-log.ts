@@ -7,7 +7,7 @@ import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import { isWitnessId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -39,6 +39,7 @@ import { RecoveryStatus } from "./recovery-status.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
+import { Witness } from "./witness/witness.ts";
 
 export interface RaftReplicatedLogOptions extends RaftEnvironment {
   readonly node: RawNode;
@@ -48,12 +49,17 @@ export interface RaftReplicatedLogOptions extends RaftEnvironment {
   readonly remotes: readonly Member[];
 }
 
+const bypassesStreams = ({ type, to }: Message): boolean =>
+  type === MessageType.snap ||
+  ((type === MessageType.vote || type === MessageType.preVote) && isWitnessId(to));
+
 export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly name = "raft";
   readonly reconfiguration: MemberChanges;
   /** Admits joining members. Undefined unless this member runs with `--initial-cluster-state auto`. */
   readonly admission: LearnerAdmission | undefined;
   readonly snapshotSpace: SnapshotSpace;
+  readonly witness: Witness;
   readonly #options: RaftReplicatedLogOptions;
   readonly #machine: StateMachine;
   readonly #listener: LogListener;
@@ -120,7 +126,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
         void this.#transfer.onWalStalled(ownMs, followersMs, timeoutMs),
     });
     const leaderCalls = this.#leaderCalls;
-    this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, departure: this.#departure });
+    const witness = new Witness({ ...shared, loop, changes: () => this.reconfiguration });
+    this.witness = witness;
+    const departure = this.#departure;
+    this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, witness, departure });
     const auto = settings.auto && {
       ...shared,
       auto: settings.auto,
@@ -217,7 +226,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   get problem(): string | undefined {
-    return this.snapshotSpace.problem ?? this.#recovery.problem;
+    return this.snapshotSpace.problem ?? this.#recovery.problem ?? this.witness.problem;
   }
 
   get isStuck(): boolean {
@@ -276,6 +285,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return target === undefined
       ? this.#transfer.beforeStop(electionTimeoutMs(settings))
       : this.#transfer.moveTo(target, requestTimeoutMs(settings));
+  }
+
+  leave(): Promise<void> {
+    return this.witness.handOver();
   }
 
   async readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader> {
@@ -435,13 +448,15 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
         rejections.isRejected(entry.index) ? { ...entry, data: noBytes } : entry;
       messages = messages.map((message) => ({ ...message, entries: message.entries.map(asApplied) }));
     }
-    const isSnapshot = ({ type }: Message) => type === MessageType.snap;
-    if (!messages.some(isSnapshot)) {
+    if (!messages.some(bypassesStreams)) {
       peers.send(messages);
       return;
     }
-    peers.send(messages.filter((message) => !isSnapshot(message)));
-    for (const message of messages.filter(isSnapshot)) this.#sender.send(message);
+    peers.send(messages.filter((message) => !bypassesStreams(message)));
+    for (const message of messages.filter(bypassesStreams)) {
+      if (message.type === MessageType.snap) this.#sender.send(message);
+      else void this.witness.vote(message);
+    }
   }
 
   #softStateChanged(state: SoftState): void {
@@ -470,6 +485,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
     this.#recovery.tick(nowMs);
+    this.witness.tick(nowMs);
   }
 
   #failed(error: Error): void {

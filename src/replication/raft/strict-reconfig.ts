@@ -21,7 +21,7 @@ export interface ReconfigContext {
 /** @throws EtcdError `memberNotEnoughStarted` or `unhealthy` if adding a member is unsafe now. */
 export function checkAdd(context: ReconfigContext, isLearner: boolean): void {
   const { cluster, peers, nowMs } = context;
-  const voters = votersOf(cluster);
+  const voters = cluster.voters();
   const started = voters.filter(isStarted).length;
   // A cluster that is restored from a single member must be able to add its second one.
   const restoring = started === 1 && voters.length === 1;
@@ -37,7 +37,7 @@ export function checkAdd(context: ReconfigContext, isLearner: boolean): void {
 export function checkRemove(context: ReconfigContext, id: MemberId): void {
   const { cluster, peers, nowMs } = context;
   if (cluster.member(id)?.isLearner) return;
-  const voters = votersOf(cluster);
+  const voters = cluster.voters();
   const left = voters.filter((member) => member.id !== id);
   if (left.filter(isStarted).length < quorumOf(left.length)) throw errors.memberNotEnoughStarted();
   // A member that is down is not part of the active quorum.
@@ -51,12 +51,10 @@ export function checkRemove(context: ReconfigContext, id: MemberId): void {
  * @throws EtcdError `memberNotEnoughStarted` if promoting it is unsafe now.
  */
 export function checkPromote({ cluster }: Pick<ReconfigContext, "cluster">): void {
-  const voters = votersOf(cluster);
+  const voters = cluster.voters();
   if (voters.filter(isStarted).length + 1 < quorumOf(voters.length + 1))
     throw errors.memberNotEnoughStarted();
 }
 
 /** A member has a name once it has started for the first time. */
 const isStarted = ({ name }: Member): boolean => name !== "";
-
-const votersOf = (cluster: Cluster): Member[] => cluster.members().filter(({ isLearner }) => !isLearner);

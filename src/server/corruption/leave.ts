@@ -18,7 +18,7 @@ export interface LeaveDependencies {
   readonly peers: Pick<PeerQueries, "report" | "hashKv">;
   /** Undefined if the member halts instead of replacing its data. Rejects if there is no disk space for a copy. */
   readonly prepareReplacement: (() => Promise<void>) | undefined;
-  readonly log: Pick<ReplicatedLog, "leader" | "isLeader">;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "witness">;
   readonly moveLeader: (to: MemberId) => Promise<void>;
 }
 
@@ -30,6 +30,8 @@ interface Peer {
   readonly isHealthy: boolean;
   /** Whether corruption is its only problem. With any other, it does not count in a quorum. */
   readonly isCorrupt: boolean;
+  /** Whether the witness would elect it. */
+  readonly hasWitness: boolean;
 }
 
 /** Transfers leadership to a healthy voter, if this member is the leader and there is one. Never rejects. */
@@ -56,10 +58,9 @@ function reasonAmong(
   { cluster, prepareReplacement }: LeaveDependencies,
 ): string | undefined {
   const rejoins = prepareReplacement !== undefined;
-  const quorum = quorumOf(cluster.members().filter(({ isLearner }) => !isLearner).length);
   // A corrupt peer keeps voting until this member is back. One that never comes back must not rely on that.
   const staying = peers.filter((peer) => !peer.isLearner && (peer.isHealthy || (peer.isCorrupt && rejoins)));
-  if (staying.length < quorum) {
+  if (staying.length < quorumOf(cluster.voters().length) && !staying.some((peer) => peer.hasWitness)) {
     const id = formatId(cluster.localId);
     return `the other members have no quorum without it; repair or start them, or run \`etclite ctl member remove ${id}\``;
   }
@@ -74,6 +75,7 @@ function reasonAmong(
 
 /** The other members that respond and have a leader. */
 async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Peer[]> {
+  const views = cluster.witnessId === undefined ? [] : await log.witness!.inspect();
   const poll = async (member: Member): Promise<Peer[]> => {
     // A member that cannot apply entries does not know the new ID of a peer that has been replaced.
     const { status, problem } = await peers.report({ ...member, id: noMember });
@@ -90,6 +92,7 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
         isLearner,
         isHealthy: problem === "",
         isCorrupt: problem === corruptDataProblem,
+        hasWitness: views.some((view) => view.memberId === formatId(id) && (view.isSolo || view.canTakeOver)),
       },
     ];
   };

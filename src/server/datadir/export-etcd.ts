@@ -5,7 +5,7 @@
 import { chmod, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
+import { isWitnessId, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { missingWalError } from "../../lib/lost-data-error.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../../lib/runtime/dir-owner.ts";
@@ -13,6 +13,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish, isPause } from "../../lib/steps.ts";
+import { membersAfter } from "../../replication/raft/force-new-cluster.ts";
 import { reconcile } from "../../replication/raft/reconcile.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { withoutV2 } from "../../state/requests/from-v2.ts";
@@ -106,6 +107,12 @@ async function convert(
       throw new Error(
         "this member has lost the end of its WAL, and etcd would vote as if it had not: start it until it has caught up with " +
           "its peers, or once with --force-new-cluster, and repeat the export",
+      );
+    }
+    if ([...membersAfter(votersOf(backend), contents.entries).voters].some(isWitnessId)) {
+      throw new Error(
+        "the cluster has a witness, which etcd does not support: run `etclite ctl witness remove` while both members are running, or " +
+          "start this one once with --force-new-cluster, and repeat the export",
       );
     }
     const snap = join(staging, "snap");

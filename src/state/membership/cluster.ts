@@ -3,9 +3,10 @@
  * the rows to store; the caller persists them.
  */
 
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
-import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import { type ClusterId, isWitnessId, type MemberId } from "../../lib/ids.ts";
 import { decodeUtf8, encodeUtf8 } from "../../lib/utf8.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { compareIds, formatId, type Member, memberFromJson, memberFromRow, memberToJson } from "./member.ts";
@@ -45,6 +46,10 @@ export interface DowngradeInfo {
 const removesAll = ({ nodeId, context }: MemberChange): boolean =>
   nodeId === everyMember && context === departureContext;
 
+/** The error of a request that the witness, or its absence, rules out. */
+export const witnessError = (message: string): EtcdError =>
+  new EtcdError(GrpcCode.failedPrecondition, `etclite: ${message}`);
+
 export class Cluster {
   readonly id: ClusterId;
   readonly localId: MemberId;
@@ -54,6 +59,7 @@ export class Cluster {
   #rowMismatches: readonly RowMismatch[] = [];
   /** Members whose stored rows are wrong. The next change rewrites them. */
   readonly #staleRows = new Set<MemberId>();
+  #witnessId: MemberId | undefined;
   #version: string | undefined;
   #downgrade: DowngradeInfo = { enabled: false, targetVersion: "" };
 
@@ -78,6 +84,7 @@ export class Cluster {
       if (confState === undefined || roleInRaft(id, confState) === undefined) this.#removed.add(id);
     }
     this.#loadMembers(members, confState);
+    this.#witnessId = confState?.voters.find(isWitnessId);
     const version = cluster.get(membershipBuckets.clusterVersionKey);
     this.#version = version && decodeUtf8(version);
     const downgrade = cluster.get(membershipBuckets.downgradeKey);
@@ -115,6 +122,24 @@ export class Cluster {
     return [...this.#members.values()].sort((a, b) => compareIds(a.id, b.id));
   }
 
+  /** The members that vote, sorted by ID. */
+  voters(): Member[] {
+    return this.members().filter(({ isLearner }) => !isLearner);
+  }
+
+  /** The voter that is a witness, if any. It has no row, and is not a member. */
+  get witnessId(): MemberId | undefined {
+    return this.#witnessId;
+  }
+
+  /** @throws EtcdError if there is no room for another voter. */
+  checkNewVoter(): void {
+    if (this.#witnessId === undefined || this.voters().length < 2) return;
+    throw witnessError(
+      "a cluster with a witness has at most two voting members; run `etclite ctl witness remove` first, or add a learner",
+    );
+  }
+
   member(id: MemberId): Member | undefined {
     return this.#members.get(id);
   }
@@ -149,6 +174,10 @@ export class Cluster {
     const { nodeId } = change;
     if (this.#removed.has(nodeId)) throw errors.memberNotFound();
     if (removesAll(change)) return;
+    if (isWitnessId(nodeId)) {
+      this.#validateWitness(change);
+      return;
+    }
     switch (change.type) {
       case ConfChangeType.addNode:
       case ConfChangeType.addLearnerNode:
@@ -173,8 +202,15 @@ export class Cluster {
     }
   }
 
+  #validateWitness({ type, nodeId }: MemberChange): void {
+    if (type !== ConfChangeType.addNode) {
+      if (type !== ConfChangeType.removeNode || nodeId !== this.#witnessId) throw errors.memberNotFound();
+    } else if (this.#witnessId !== undefined || this.voters().length !== 2)
+      throw witnessError("a witness needs two voting members and no other witness");
+  }
+
   #isLastVoter(id: MemberId): boolean {
-    const voters = [...this.#members.values()].filter(({ isLearner }) => !isLearner);
+    const voters = this.voters();
     return voters.length === 1 && voters[0]?.id === id;
   }
 
@@ -184,9 +220,11 @@ export class Cluster {
     if (requested.isPromote) {
       if (!known) throw errors.memberNotFound();
       if (!known.isLearner) throw errors.memberNotLearner();
+      this.checkNewVoter();
       return;
     }
     if (known) throw errors.memberExist();
+    if (change.type === ConfChangeType.addNode) this.checkNewVoter();
     this.#checkUrlsUnused(requested.peerUrls, change.nodeId);
     if (change.type === ConfChangeType.addLearnerNode && requested.isLearner) {
       const learners = [...this.#members.values()].filter((member) => member.isLearner).length;
@@ -205,6 +243,10 @@ export class Cluster {
   apply(change: MemberChange): MetaChange[] {
     const { nodeId } = change;
     if (removesAll(change)) return this.members().flatMap(({ id }) => this.apply({ ...change, nodeId: id }));
+    if (isWitnessId(nodeId)) {
+      this.#witnessId = change.type === ConfChangeType.addNode ? nodeId : undefined;
+      if (this.#witnessId !== undefined) return [];
+    }
     switch (change.type) {
       case ConfChangeType.addNode:
       case ConfChangeType.addLearnerNode: {

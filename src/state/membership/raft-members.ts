@@ -7,7 +7,7 @@
  */
 
 import type { ConfState } from "../../codec/raftpb/entry.ts";
-import type { MemberId } from "../../lib/ids.ts";
+import { isWitnessId, type MemberId } from "../../lib/ids.ts";
 import type { Member } from "./member.ts";
 
 /** The ways in which a member's row can disagree with Raft. Each text completes the phrase "the member …". */
@@ -55,7 +55,7 @@ export function findRowMismatches(recorded: readonly Member[], state: ConfState 
   });
   const { voters = [], votersOutgoing = [], learners = [], learnersNext = [] } = state ?? {};
   for (const id of new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext])) {
-    if (recorded.some((row) => row.id === id)) continue;
+    if (isWitnessId(id) || recorded.some((row) => row.id === id)) continue;
     mismatches.push({ id, mismatch: rowMismatches.missing, row: undefined });
   }
   return mismatches;

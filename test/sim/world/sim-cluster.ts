@@ -8,6 +8,7 @@ import type { RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { Events } from "./events.ts";
 import { Network } from "./network.ts";
 import { type MemberHooks, SimMember, type SimServer } from "./sim-member.ts";
+import { SimWitness } from "./sim-witness.ts";
 
 export interface SimClusterOptions {
   readonly seed: number;
@@ -15,6 +16,8 @@ export interface SimClusterOptions {
   readonly size: number;
   /** `--initial-cluster-state auto`. */
   readonly isAuto?: boolean;
+  /** `--witness`. */
+  readonly hasWitness?: boolean;
   readonly settings?: Partial<RaftServerSettings>;
   readonly hooks?: Partial<MemberHooks>;
   readonly log?: (line: string) => void;
@@ -24,6 +27,7 @@ export class SimCluster {
   readonly events = new Events();
   readonly random: Prng;
   readonly network: Network;
+  readonly witness: SimWitness | undefined;
   readonly members: SimMember[] = [];
   /** Members that exited with a fatal error. */
   readonly fatal: { readonly member: SimMember; readonly error: Error }[] = [];
@@ -33,6 +37,7 @@ export class SimCluster {
     this.#options = options;
     this.random = new Prng(options.seed);
     this.network = new Network(this.events, new Prng(options.seed, 7));
+    this.witness = options.hasWitness ? new SimWitness(this.events, new Prng(options.seed, 21)) : undefined;
     const founders = Array.from({ length: options.size }, (_, i) => `m${i + 1}`);
     const initialCluster = new Map(founders.map((name) => [name, [urlOf(name)]]));
     const state = options.isAuto ? "auto" : "new";
@@ -96,6 +101,7 @@ export class SimCluster {
         seed: seed * 1009 + this.members.length + 1,
         events: this.events,
         network: this.network,
+        witness: this.witness,
         logger: log === undefined ? silentLogger : this.#loggerOf(name, log),
         settings,
         initialClusterState,

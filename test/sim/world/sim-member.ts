@@ -38,6 +38,7 @@ import {
   type SimBackendPair,
 } from "./sim-backend-pair.ts";
 import { SimPeers } from "./sim-peers.ts";
+import type { SimWitness } from "./sim-witness.ts";
 
 export type SimServer = RaftServer | SharedServer;
 
@@ -51,6 +52,7 @@ export interface SimMemberOptions {
   readonly settings: Partial<RaftServerSettings>;
   readonly initialClusterState: "new" | "existing" | "auto";
   readonly hooks: MemberHooks;
+  readonly witness: SimWitness | undefined;
 }
 
 /** Hooks for checkers and injected bugs. */
@@ -120,6 +122,8 @@ export class SimMember implements Station {
   isGone = false;
   /** If set, the process is never restarted. */
   staysDown = false;
+  /** `--force-new-cluster`. */
+  forcesNewCluster = false;
   /** The member's disks while they are unmounted. */
   #unmounted: { readonly disk: FaultDisk; readonly images: PairImages } | undefined;
   /** `--initial-cluster`: peer URLs by name. */
@@ -375,7 +379,8 @@ export class SimMember implements Station {
       initialClusterState: initialClusterState === "existing" ? "existing" : "new",
       initialCluster: async () => this.initialCluster,
       initialClusterToken: "sim",
-      forceNewCluster: false,
+      forceNewCluster: this.forcesNewCluster,
+      witnessStore: this.#options.witness?.storeOf(this),
       bootstrapTimeoutMs: 1000,
       finder: {
         cluster: (urls) => this.#findCluster(urls),

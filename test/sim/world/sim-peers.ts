@@ -7,8 +7,10 @@ import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/replication/raft/auto/protocol.ts";
 import type { OutgoingSnapshot } from "../../../src/replication/raft/options.ts";
+import type { WitnessStatus } from "../../../src/replication/raft/witness/store.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
 import type { LeaseTimes, PeerHash, Peers } from "../../../src/server/peers.ts";
+import type { RaftServer } from "../../../src/server/raft-server.ts";
 import type { Member } from "../../../src/state/membership/member.ts";
 import type { Network } from "./network.ts";
 import type { SimMember } from "./sim-member.ts";
@@ -128,6 +130,10 @@ export class SimPeers implements Peers {
   report(member: Member): Promise<MemberReport> {
     const atUrl = [...this.#known].findLast(([, urls]) => urls[0] === member.peerUrls[0])?.[0];
     return this.#request(member.id || (atUrl ?? member.id), async ({ server }) => server.status.report());
+  }
+
+  witnessStatus(member: Member): Promise<WitnessStatus> {
+    return this.#request(member.id, ({ server }) => (server as RaftServer).log.witness.inspectHere());
   }
 
   maintain(): Promise<void> {

@@ -8,7 +8,7 @@ import { CorruptionError } from "../../../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../../../lib/assert.ts";
 import { BootstrapError } from "../../../lib/bootstrap-error.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
-import type { ClusterId, MemberId, RaftIndex } from "../../../lib/ids.ts";
+import { type ClusterId, isWitnessId, type MemberId, type RaftIndex } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
@@ -75,7 +75,7 @@ export function localStateOf(
   const unapplied = wal.entries.filter(({ index }) => index > appliedIndex);
   for (const { type, nodeId } of unapplied.flatMap((entry) => confChangeOf(entry)?.changes ?? [])) {
     if (type === ConfChangeType.removeNode) hasRemovedMembers = ids.delete(nodeId) || hasRemovedMembers;
-    else if (type !== ConfChangeType.updateNode) ids.add(nodeId);
+    else if (type !== ConfChangeType.updateNode && !isWitnessId(nodeId)) ids.add(nodeId);
   }
   return {
     localId,

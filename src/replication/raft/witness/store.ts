@@ -54,7 +54,7 @@ export interface WitnessStatus {
 
 /** What the operator can see and do. */
 export interface WitnessControl {
-  /** This member's view as of its latest request to the store, which it repeats every minute. */
+  /** This member's view as of its latest request to the store, which it repeats every hour, and sooner after a failure. */
   readonly status: WitnessStatus;
   /** Makes both voters read the record, and returns their views, this member's first. Never rejects. */
   inspect(): Promise<WitnessStatus[]>;

@@ -1,0 +1,334 @@
+/** Responds to Raft's vote requests on the witness's behalf, and keeps the witness in the configuration. See DESIGN.md. */
+import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
+import { toError } from "../../../lib/caught.ts";
+import { type MemberId, newWitnessId, noMember } from "../../../lib/ids.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import { type Cluster, witnessError } from "../../../state/membership/cluster.ts";
+import { formatId, type Member } from "../../../state/membership/member.ts";
+import { electionTimeoutMs } from "../../log.ts";
+import type { RaftEnvironment, RaftPeers } from "../options.ts";
+import type { RaftLoop } from "../raft-loop.ts";
+import { type Ballot, WitnessRegister } from "./register.ts";
+import type { WitnessControl, WitnessRecord, WitnessStatus } from "./store.ts";
+
+/** Between two reads of a record that is in order. With its TLS handshake, a read takes about 10 kB. */
+const probeIntervalMs = 3_600_000;
+const retryMinMs = 1_000;
+const retryMaxMs = 300_000;
+const logIntervalMs = 60_000;
+
+export interface WitnessOptions extends RaftEnvironment {
+  readonly node: Pick<RawNode, "role" | "term" | "leader" | "lastTerm" | "isSolo" | "isRecovering">;
+  readonly cluster: Cluster;
+  readonly peers: Pick<RaftPeers, "witnessStatus" | "activeSinceMs">;
+  readonly loop: Pick<RaftLoop, "withNode">;
+  readonly changes: () => { changeWitness(change: "add" | "remove", id: MemberId): Promise<unknown> };
+}
+
+const parseId = (text: string) => BigInt(`0x${text}`) as MemberId;
+
+export class Witness implements WitnessControl {
+  readonly #options: WitnessOptions;
+  /** Undefined without `--witness`, and after `remove`. */
+  #register: WitnessRegister | undefined;
+  /** The record that this member has created. It adds no other, so two clusters never share one. */
+  #createdId: string | undefined;
+  /** Why this leader's latest attempt to add or replace the witness failed. */
+  #obstacle: string | undefined;
+  /** The term in which the witness last rejected this member. */
+  #rejectedTerm = -1;
+  #isVoting = false;
+  #isChecking = false;
+  #wasSolo = false;
+  /** What the latest check was based on. A change makes the next one due. */
+  #checked = "";
+  #checkAtMs = 0;
+  #retryMs = retryMinMs;
+  #logged = { text: "", atMs: 0 };
+
+  constructor(options: WitnessOptions) {
+    this.#options = options;
+    this.#register = options.witnessStore && new WitnessRegister(options.witnessStore, options);
+  }
+
+  get status(): WitnessStatus {
+    const { cluster, node, settings, witnessStore } = this.#options;
+    const { witnessId } = cluster;
+    const register = this.#register;
+    const problem = witnessId === undefined ? this.#obstacle : (this.#recordProblem ?? this.#logProblem);
+    return {
+      memberId: formatId(cluster.localId),
+      name: settings.name,
+      witnessId: witnessId && formatId(witnessId),
+      location: register && witnessStore?.displayName,
+      isReachable: register !== undefined && register.error === undefined,
+      record: register?.record,
+      isSolo: node.isSolo,
+      canTakeOver: witnessId !== undefined && problem === undefined,
+      problem,
+    };
+  }
+
+  /** Why this member has no leader, if the witness has rejected it. */
+  get problem(): string | undefined {
+    const { leader, term } = this.#options.node;
+    return leader === noMember && term === this.#rejectedTerm ? this.status.problem : undefined;
+  }
+
+  /** Reads the record, and resolves with this member's view. Never rejects. */
+  async inspectHere(): Promise<WitnessStatus> {
+    await this.#register?.read();
+    return this.status;
+  }
+
+  inspect(): Promise<WitnessStatus[]> {
+    return Promise.all([this.inspectHere(), ...this.#peers.map((peer) => this.#inspectPeer(peer))]);
+  }
+
+  async remove(): Promise<void> {
+    const { cluster, changes, logger, peers, witnessStore } = this.#options;
+    const id = cluster.witnessId;
+    if (id === undefined) throw witnessError("the cluster has no witness");
+    const absent = this.#peers.find((peer) => peers.activeSinceMs(peer.id) === undefined);
+    if (absent !== undefined) {
+      throw witnessError(
+        `without the witness, the cluster needs ${absent.name} for its quorum: start it, or run \`etclite ctl member remove ${formatId(absent.id)}\``,
+      );
+    }
+    const register = this.#register;
+    this.#register = undefined;
+    await changes()
+      .changeWitness("remove", id)
+      .catch((error: unknown) => {
+        this.#register ??= register;
+        throw error;
+      });
+    this.#obstacle = undefined;
+    logger.info("removed the witness; remove --witness from both members, or a restart adds it again");
+    if (witnessStore !== undefined) await deleteRecord(this.#options, id);
+  }
+
+  /** @throws EtcdError if the voter that would remain after removing member `id` could not be elected. */
+  async checkRemoval(id: MemberId): Promise<void> {
+    const { cluster, node } = this.#options;
+    if (cluster.witnessId === undefined || cluster.member(id)?.isLearner !== false) return;
+    if (node.isSolo && id !== cluster.localId) return;
+    const remaining = (await this.inspect()).find(({ memberId }) => memberId !== formatId(id));
+    if (remaining === undefined || remaining.isSolo || remaining.canTakeOver) return;
+    throw witnessError(
+      `${remaining.name} could not lead alone: ${remaining.problem}. With both members running, \`etclite ctl witness remove\` lifts this check`,
+    );
+  }
+
+  /** Before a shutdown, lets the peer continue alone without waiting for its timeout. Never rejects. */
+  async handOver(): Promise<void> {
+    const { cluster, node, loop, clock, settings, peers } = this.#options;
+    if (cluster.witnessId === undefined) return;
+    loop.withNode((raft) => raft.prepareToStop());
+    const { term } = node;
+    const endMs = clock.monotonicMs() + electionTimeoutMs(settings) / 2;
+    const isNeeded = () =>
+      this.status.canTakeOver && this.#peers.some(({ id }) => peers.activeSinceMs(id) !== undefined);
+    while (node.term === term && clock.monotonicMs() < endMs && isNeeded())
+      await new Promise<void>((resolve) => clock.after(settings.tickMs / 4, resolve));
+  }
+
+  /** Handles a vote or pre-vote request that Raft has addressed to the witness. */
+  async vote({ type, from, to, term, logTerm }: Message): Promise<void> {
+    const { loop, node } = this.#options;
+    const register = this.#register;
+    const isPreVote = type === MessageType.preVote;
+    if (isPreVote && this.#isVoting) return;
+    this.#isVoting = true;
+    const ballot: Ballot = { id: formatId(to), term, holder: formatId(from), lastTerm: logTerm };
+    // Only new entries can turn a rejection into a grant, so a stale member causes no traffic.
+    if (isPreVote && (register?.error !== undefined || register?.allows(ballot))) await register.read();
+    const isGranted = isPreVote
+      ? register?.error === undefined && register?.allows(ballot)
+      : await register?.grant(ballot);
+    this.#isVoting = false;
+    if (!isGranted) {
+      this.#rejectedTerm = node.term;
+      this.#log("error", "the witness does not elect this member", this.status.problem);
+      if (isPreVote) return;
+    }
+    const response = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
+    loop.withNode((raft) =>
+      raft.step(createMessage({ type: response, to: from, reject: !isGranted }, to, term)),
+    );
+  }
+
+  /** Must be called on every Raft tick. */
+  tick(nowMs: number): void {
+    const { cluster, node, logger, peers } = this.#options;
+    const { witnessId } = cluster;
+    if (witnessId === undefined && this.#register === undefined) return;
+    if (node.isSolo && !this.#wasSolo)
+      logger.warn("the witness has elected this member; new writes have one copy until its peer catches up");
+    this.#wasSolo = node.isSolo;
+    if (this.#isChecking) return;
+    // A peer that has restarted may have `--witness` now.
+    const others = this.#peers.map(({ id }) => witnessId ?? peers.activeSinceMs(id));
+    const basis = [witnessId, node.lastTerm, this.#register?.record?.id, ...others].join();
+    if (basis !== this.#checked) this.#retryMs = retryMinMs;
+    else if (nowMs < this.#checkAtMs) return;
+    this.#checked = basis;
+    void this.#check();
+  }
+
+  get #peers(): Member[] {
+    const { cluster } = this.#options;
+    return cluster.voters().filter(({ id }) => id !== cluster.localId);
+  }
+
+  get #storeProblem(): string | undefined {
+    if (this.#register === undefined) return "this member runs without --witness";
+    const { error } = this.#register;
+    return error && `the witness ${this.#options.witnessStore!.displayName} is unreachable: ${error}`;
+  }
+
+  get #recordProblem(): string | undefined {
+    const isOurs = this.#register?.record?.id === formatId(this.#options.cluster.witnessId!);
+    if (isOurs || this.#storeProblem) return this.#storeProblem;
+    return (
+      "the witness's record was deleted or overwritten, and grants nothing. It is replaced once both members run with the same --witness. " +
+      "If the peer is gone for good, restart this member with --force-new-cluster"
+    );
+  }
+
+  get #logProblem(): string | undefined {
+    const { cluster, node } = this.#options;
+    const register = this.#register!;
+    const { id, term, holder } = register.record!;
+    const self = formatId(cluster.localId);
+    if (node.isRecovering) return "this member has lost the end of its WAL, and needs its peer to catch up";
+    if (register.allows({ id, term: node.term + 1, holder: self, lastTerm: node.lastTerm })) return undefined;
+    const name = cluster.member(parseId(holder))?.name ?? "a former member";
+    const cause =
+      holder === self
+        ? `this member's disk was rolled back to before term ${term}, in which it led alone: start its peer`
+        : `${name} (${holder}) led alone in term ${term}, and may have writes that this member lacks: start it, or restore the link to it`;
+    return `${cause}. If it is gone for good, restart this member with --force-new-cluster, which gives up those writes`;
+  }
+
+  async #inspectPeer(peer: Member): Promise<WitnessStatus> {
+    const unknown = (problem: string): WitnessStatus => ({
+      ...this.status,
+      ...{
+        memberId: formatId(peer.id),
+        name: peer.name || formatId(peer.id),
+        location: undefined,
+        record: undefined,
+      },
+      ...{ isReachable: false, isSolo: false, canTakeOver: false, problem },
+    });
+    return this.#options.peers.witnessStatus(peer).then(
+      (status) => status ?? unknown("it runs etcd or an earlier etclite: upgrade it"),
+      (error: unknown) => unknown(`it does not respond: ${toError(error).message}`),
+    );
+  }
+
+  async #check(): Promise<void> {
+    const { cluster, node, clock } = this.#options;
+    this.#isChecking = true;
+    await this.#register?.read();
+    try {
+      if (node.role === "leader") await this.#reconcile();
+      // A leader without `--witness` would not report that.
+      else if (cluster.witnessId === undefined && this.#storeProblem === undefined)
+        await Promise.all(this.#peers.map((peer) => this.#recordAt(peer)));
+      this.#obstacle = cluster.witnessId === undefined && this.#register ? this.#storeProblem : undefined;
+    } catch (error) {
+      this.#obstacle = `the witness was not added: ${toError(error).message}`;
+    }
+    this.#isChecking = false;
+    const problem = cluster.witnessId === undefined ? this.#obstacle : this.#recordProblem;
+    this.#log("warn", "the cluster cannot rely on its witness", problem);
+    const isInOrder = problem === undefined && this.#obstacle === undefined;
+    this.#checkAtMs = clock.monotonicMs() + (isInOrder ? probeIntervalMs : this.#retryMs);
+    this.#retryMs = isInOrder ? retryMinMs : Math.min(2 * this.#retryMs, retryMaxMs);
+  }
+
+  /** On the leader: makes the next change that the configuration or the record needs. */
+  async #reconcile(): Promise<void> {
+    const { cluster, node, changes, logger } = this.#options;
+    const { witnessId } = cluster;
+    const { term } = node;
+    const [peer, third] = this.#peers;
+    const register = this.#register;
+    if (witnessId !== undefined && peer === undefined) {
+      // A single member is better off without it: it could not restart while the witness is unreachable.
+      if (node.isSolo) await changes().changeWitness("remove", witnessId);
+      return;
+    }
+    if (register === undefined || register.error !== undefined) return;
+    const { record } = register;
+    if (witnessId === undefined) {
+      if (record !== undefined && cluster.isRemoved(parseId(record.id))) await register.delete();
+      if (third !== undefined) throw new Error("the cluster has more than two voters: remove --witness");
+      if (peer !== undefined) await this.#add(register, peer);
+      return;
+    }
+    // A record from this term or a later one is possible after lost WAL tails, and would not elect the follower.
+    if (node.isSolo || (record?.id === formatId(witnessId) && record.term < term)) return;
+    await this.#confirmWith(peer!, record?.id);
+    if (node.term !== term || node.role !== "leader") return;
+    logger.warn("replacing the witness, whose record is missing or invalid", { "record-term": record?.term });
+    await changes().changeWitness("remove", witnessId);
+  }
+
+  async #add(register: WitnessRegister, peer: Member): Promise<void> {
+    const { cluster, changes, logger, random64, witnessStore } = this.#options;
+    const { record } = register;
+    await this.#confirmWith(peer, record?.id);
+    // The previous leader's addition has been applied meanwhile.
+    if (cluster.witnessId !== undefined) return;
+    if (record === undefined || record.id !== this.#createdId) {
+      const creator = record && parseId(record.holder);
+      if (creator !== undefined && cluster.member(creator) === undefined && !cluster.isRemoved(creator))
+        throw new Error(
+          "its record belongs to another cluster: choose another location, or delete the record",
+        );
+      const holder = formatId(cluster.localId);
+      const newRecord = () => ({ id: formatId(newWitnessId(random64())), term: 0, holder });
+      this.#createdId = (await register.create(newRecord)).id;
+      await this.#confirmWith(peer, this.#createdId);
+    }
+    await changes().changeWitness("add", parseId(this.#createdId));
+    logger.info("added the witness", { "witness-id": this.#createdId, location: witnessStore!.displayName });
+  }
+
+  /** @throws Error if the peer cannot read the store. */
+  async #recordAt(peer: Member): Promise<WitnessRecord | undefined> {
+    const { name, isReachable, record, problem } = await this.#inspectPeer(peer);
+    if (!isReachable) throw new Error(`${name} cannot read it: ${problem ?? "start it with --witness"}`);
+    return record;
+  }
+
+  /** @throws Error unless the peer reads the record `id`, or no record if that is undefined. */
+  async #confirmWith(peer: Member, id: string | undefined): Promise<void> {
+    if ((await this.#recordAt(peer))?.id !== id)
+      throw new Error(`${peer.name} reads another record: give both members the same --witness`);
+  }
+
+  #log(level: "warn" | "error", message: string, reason: string | undefined): void {
+    const { clock, logger, witnessStore } = this.#options;
+    const [text, atMs] = [message + reason, clock.monotonicMs()];
+    if (reason === undefined || (text === this.#logged.text && atMs < this.#logged.atMs + logIntervalMs))
+      return;
+    this.#logged = { text, atMs };
+    logger[level](message, { reason, location: witnessStore?.displayName });
+  }
+}
+
+/** Deletes the record of witness `id`, which then elects no member any more. Logs a warning if that fails. */
+export async function deleteRecord(options: RaftEnvironment, id: MemberId): Promise<void> {
+  const { witnessStore, logger } = options;
+  const register = witnessStore && new WitnessRegister(witnessStore, options);
+  await register?.read();
+  if (register?.record?.id === formatId(id)) await register.delete().catch(() => {});
+  if (register !== undefined && register.error === undefined) return;
+  logger.warn("could not delete the witness's record; delete it before the former peer starts again", {
+    reason: register?.error ?? "this member runs without --witness",
+  });
+}

@@ -1,0 +1,307 @@
+/** Two members and a witness that is 50 ms away, with default timeouts. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { RaftServer } from "../../../src/server/raft-server.ts";
+import { bytesOf } from "../clients/workload.ts";
+import { SimCluster, urlOf } from "../world/sim-cluster.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import { healthyLink } from "../world/sim-witness.ts";
+import { ClusterClient } from "./cluster-client.ts";
+
+const logOf = (member: SimMember) => (member.server as RaftServer).log;
+const witnessOf = (member: SimMember) => logOf(member).witness;
+const stall = ({ diskSpeed }: SimMember, ms: number) => Object.assign(diskSpeed, { minMs: ms, maxMs: ms });
+
+class Pair {
+  readonly logs: string[] = [];
+  readonly cluster: SimCluster;
+  readonly client: ClusterClient;
+
+  constructor(seed = 1, isAuto = false) {
+    this.cluster = new SimCluster({
+      seed,
+      size: 2,
+      isAuto,
+      hasWitness: true,
+      log: (line) => this.logs.push(line),
+    });
+    this.client = new ClusterClient(this.cluster);
+  }
+
+  /** Waits until either member could take over. */
+  async redundant() {
+    const { cluster } = this;
+    const isReady = (member: SimMember) =>
+      member.isUp && witnessOf(member).status.canTakeOver && !member.node!.isSolo;
+    await cluster.until(
+      "redundancy",
+      () => cluster.members.every(isReady) && cluster.leader !== undefined,
+      60_000,
+    );
+    await cluster.run(500);
+    const leader = cluster.leader!;
+    return { leader, follower: cluster.members.find((member) => member !== leader)! };
+  }
+
+  /** The time until one of the puts that are sent every 100 ms succeeds. */
+  async pauseMs(through: SimMember): Promise<number> {
+    const { events } = this.cluster;
+    const startMs = events.nowMs;
+    let endMs: number | undefined;
+    while (endMs === undefined && events.nowMs < startMs + 10_000) {
+      void this.client.network.call(through, "/etcdserverpb.KV/Put", putOfK).then(({ kind }) => {
+        if (kind === "response") endMs ??= events.nowMs;
+      });
+      await this.cluster.run(100);
+    }
+    return (endMs ?? Number.POSITIVE_INFINITY) - startMs;
+  }
+
+  assertLogged(pattern: RegExp): void {
+    assert.ok(
+      this.logs.some((line) => pattern.test(line)),
+      `not logged: ${pattern}`,
+    );
+  }
+}
+
+const putOfK = Uint8Array.of(0x0a, 1, 0x6b);
+
+async function started(seed = 1, isAuto = false) {
+  const pair = new Pair(seed, isAuto);
+  const { cluster, client } = pair;
+  cluster.startAll();
+  const roles = await pair.redundant();
+  await client.put(roles.leader, "a", "1");
+  return { pair, cluster, client, witness: cluster.witness!, ...roles };
+}
+
+/** The follower has died, and only the leader has `a=2`. */
+async function solo(isAuto = false) {
+  const world = await started(1, isAuto);
+  world.follower.crash("power");
+  await world.pair.pauseMs(world.leader);
+  await world.client.put(world.leader, "a", "2");
+  return world;
+}
+
+const failures: Record<string, (victim: SimMember, other: SimMember, cluster: SimCluster) => void> = {
+  "loses power": (victim) => victim.crash("power"),
+  "is suspended": (victim) => victim.clock!.freeze(),
+  "has a stalled disk": (victim) => stall(victim, 8_000),
+  "is cut off": (victim, other, { network, witness }) => {
+    network.cut(victim, other);
+    network.cut(other, victim);
+    witness!.cutOff.add(victim);
+  },
+};
+
+describe("a pair with a witness", () => {
+  for (const [failure, inject] of Object.entries(failures)) {
+    for (const role of ["leader", "follower"] as const) {
+      it(`resumes writes within 2.5 s when the ${role} ${failure}, and becomes redundant again`, async () => {
+        const { pair, cluster, client, witness, leader, follower } = await started(failure.length);
+        const [victim, other] = role === "leader" ? [leader, follower] : [follower, leader];
+        inject(victim, other, cluster);
+        const pauseMs = await pair.pauseMs(other);
+        assert.ok(pauseMs < 2_500, `${pauseMs} ms`);
+        assert.equal(await client.get(other, "a"), "1");
+        await client.put(other, "a", "2");
+        cluster.network.heal();
+        witness.cutOff.clear();
+        victim.clock!.thaw();
+        stall(victim, 1);
+        victim.start();
+        await pair.redundant();
+        other.crash("power");
+        assert.ok((await pair.pauseMs(victim)) < 2_500);
+        assert.equal(await client.get(victim, "a"), "2");
+      });
+    }
+  }
+
+  for (const role of ["leader", "follower"] as const) {
+    it(`does not wait for a timeout when the ${role} stops`, async () => {
+      const { pair, client, leader, follower } = await started();
+      const [victim, other] = role === "leader" ? [leader, follower] : [follower, leader];
+      await client.wait(victim.stop());
+      assert.ok((await pair.pauseMs(other)) < 200);
+    });
+  }
+
+  it("lets either member start alone after both have stopped together", async () => {
+    const { cluster, client, witness } = await started();
+    await client.wait(Promise.all(cluster.members.map((member) => member.stop())));
+    assert.equal(witness.record!.term, 0);
+  });
+
+  it("keeps its leader when both disks stall, or when the witness is unreachable", async () => {
+    const { cluster, client, witness, leader } = await started();
+    const { term } = leader.node!;
+    for (const member of cluster.members) stall(member, 2_500);
+    await client.put(leader, "a", "2");
+    for (const member of cluster.members) witness.cutOff.add(member);
+    stall(leader, 1);
+    await client.put(leader, "a", "3");
+    assert.deepEqual([cluster.leader, leader.node!.term], [leader, term]);
+  });
+
+  it("fails over through a witness that is slower than the election timeout", async () => {
+    const { pair, witness, leader, follower } = await started();
+    witness.link = { ...healthyLink, oneWayMs: 1_200 };
+    leader.crash("power");
+    assert.ok((await pair.pauseMs(follower)) < 8_000);
+  });
+
+  it("sends the witness nothing while it is healthy, and does not list it", async () => {
+    const { cluster, client, witness, leader } = await started();
+    const { requests } = witness;
+    await cluster.run(65_000);
+    assert.equal(witness.requests, requests);
+    assert.equal((await client.call(leader, "memberList", {})).members.length, 2);
+  });
+
+  it("keeps a stale member from serving, and says why", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    leader.crash("power");
+    follower.start();
+    await cluster.run(3_000);
+    const { requests } = witness;
+    await assert.rejects(client.get(follower, "a"));
+    assert.equal(witness.requests, requests);
+    const reason = new RegExp(`${leader.name} .* led alone in term \\d+.*--force-new-cluster`);
+    assert.match(logOf(follower).problem!, reason);
+    pair.assertLogged(reason);
+    leader.start();
+    await pair.redundant();
+    assert.equal(await client.get(follower, "a"), "2");
+  });
+
+  it("does not elect the former holder after --force-new-cluster on its peer", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    leader.crash("power");
+    follower.forcesNewCluster = true;
+    follower.start();
+    await pair.pauseMs(follower);
+    assert.equal(await client.get(follower, "a"), "1");
+    assert.deepEqual([witness.record, follower.node!.confState.voters], [undefined, [follower.id]]);
+    cluster.network.cut(leader, follower);
+    leader.start();
+    assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
+  });
+
+  it("grants nothing without its record, and replaces it once both members run", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    const { id } = witness.record!;
+    leader.crash("power");
+    witness.stored = undefined;
+    follower.start();
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
+    pair.assertLogged(/record was deleted or overwritten/);
+    leader.start();
+    await pair.redundant();
+    assert.notEqual(cluster.witness!.record!.id, id);
+    assert.equal(await client.get(follower, "a"), "2");
+  });
+
+  it("deletes a record that was rolled back", async () => {
+    const { pair, client, witness, leader, follower } = await started();
+    const { stored } = witness;
+    follower.crash("power");
+    await pair.pauseMs(leader);
+    witness.stored = stored;
+    await client.wait(witnessOf(leader).inspect());
+    assert.equal(witness.stored, undefined);
+    follower.start();
+    await pair.redundant();
+  });
+
+  const obstacles: [RegExp, (cluster: SimCluster) => void][] = [
+    [/ignores conditional writes/, ({ witness }) => Object.assign(witness!, { ignoresConditions: true })],
+    [/--witness/, ({ witness, members }) => witness!.unconfigured.add(members[0]!)],
+    [
+      /belongs to another cluster/,
+      ({ witness }) =>
+        Object.assign(witness!, { stored: { value: '{"id":"1","term":0,"holder":"2"}', version: "x" } }),
+    ],
+    [
+      /holds other data/,
+      ({ witness }) => Object.assign(witness!, { stored: { value: "null", version: "x" } }),
+    ],
+  ];
+  for (const [reason, prepare] of obstacles) {
+    it(`adds no witness, and reports: ${reason.source}`, async () => {
+      const { cluster, client } = new Pair();
+      prepare(cluster);
+      const { stored } = cluster.witness!;
+      cluster.startAll();
+      await cluster.until("a leader", () => cluster.leader !== undefined);
+      await cluster.run(3_000);
+      const views = await client.wait(witnessOf(cluster.leader!).inspect());
+      assert.match(views.map(({ problem }) => problem).join(), reason);
+      assert.equal(cluster.leader!.node!.confState.voters.length, 2);
+      assert.deepEqual(cluster.witness!.stored, stored);
+    });
+  }
+
+  it("rejects a third voter until the witness is removed", async () => {
+    const { cluster, client, witness, follower } = await started();
+    await cluster.run(5_000);
+    const peerURLs = [urlOf("m3")];
+    await assert.rejects(client.call(follower, "memberAdd", { peerURLs }), /ctl witness remove/);
+    const { member } = await client.call(follower, "memberAdd", { peerURLs, isLearner: true });
+    await assert.rejects(client.call(follower, "memberPromote", { ID: member!.ID }), /ctl witness remove/);
+    await client.call(follower, "memberRemove", { ID: member!.ID });
+    await client.wait(witnessOf(follower).remove());
+    await cluster.run(5_000);
+    assert.deepEqual([witness.stored, follower.node!.confState.voters.length], [undefined, 2]);
+    await client.call(follower, "memberAdd", { peerURLs });
+  });
+
+  it("removes neither the solo leader nor its witness, but its dead peer", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    await assert.rejects(client.call(leader, "memberRemove", { ID: leader.id! }), /could not lead alone/);
+    await assert.rejects(client.wait(witnessOf(leader).remove()), /for its quorum/);
+    await client.call(leader, "memberRemove", { ID: follower.id! });
+    await cluster.until("the record's deletion", () => witness.stored === undefined);
+    leader.crash("power");
+    leader.start();
+    await pair.pauseMs(leader);
+    assert.equal(await client.get(leader, "a"), "2");
+  });
+
+  for (const role of ["leader", "follower"] as const) {
+    it(`continues as one member when the running ${role} is removed`, async () => {
+      const { pair, cluster, client, witness, leader, follower } = await started();
+      const [victim, other] = role === "leader" ? [leader, follower] : [follower, leader];
+      await cluster.run(5_000);
+      await client.call(other, "memberRemove", { ID: victim.id! });
+      assert.ok((await pair.pauseMs(other)) < 1_000);
+      await cluster.until("the record's deletion", () => witness.stored === undefined);
+    });
+
+    it(`replaces the ${role}'s lost disk with \`auto\`, and keeps a lease`, async () => {
+      const { pair, client, leader, follower } = await started(1, true);
+      const [victim, other] = role === "leader" ? [leader, follower] : [follower, leader];
+      await client.call(other, "grant", { ID: 5n, TTL: 60n });
+      await client.call(other, "put", { key: bytesOf("leased"), value: bytesOf("1"), lease: 5n });
+      victim.crash("power");
+      victim.loseDisk();
+      victim.start();
+      await pair.redundant();
+      other.crash("power");
+      await pair.pauseMs(victim);
+      assert.equal(await client.get(victim, "leased"), "1");
+      assert.equal(await client.keepAlive(victim, 5n), 60);
+    });
+  }
+
+  it("waits for an operator when the solo leader's disk is lost", async () => {
+    const { pair, cluster, leader, follower } = await solo(true);
+    leader.crash("power");
+    leader.loseDisk();
+    cluster.startAll();
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
+    assert.equal(leader.server, undefined);
+  });
+});
