@@ -73,7 +73,7 @@ export class ReadTimes {
     readMs: number | undefined,
     outcome: RangeSize | EtcdError,
   ): void {
-    const { metrics, warnAfterMs } = this.#options;
+    const { metrics } = this.#options;
     const nowMs = this.now();
     const ok = "rows" in outcome;
     (ok ? this.#ok : this.#failed).observe((nowMs - startMs) / 1000);
@@ -85,7 +85,7 @@ export class ReadTimes {
     if (ok && readMs !== undefined && nowMs - startMs > traceAfterMs) {
       this.#options.slowTraces.range(request, { startMs, readMs, endMs: nowMs }, outcome.rows);
     }
-    if (nowMs - startMs <= warnAfterMs) return;
+    if (!this.#countIfSlow(nowMs - startMs)) return;
     const response = ok ? `range_response_count:${outcome.rows} size:${outcome.bytes}` : "";
     this.#warn("read-only range ", rangeText(request), nowMs - startMs, response, ok ? undefined : outcome);
   }
@@ -98,7 +98,7 @@ export class ReadTimes {
 
   /** Records a read-only transaction that arrived at `startMs`. */
   txn(request: TxnRequest, startMs: number, outcome: TxnResponse | EtcdError): void {
-    const { metrics, warnAfterMs } = this.#options;
+    const { metrics } = this.#options;
     const nowMs = this.now();
     const tookMs = nowMs - startMs;
     const ok = "succeeded" in outcome;
@@ -106,7 +106,7 @@ export class ReadTimes {
     (ok ? readOnlyTxnSeconds.ok : readOnlyTxnSeconds.failed).observe(tookMs / 1000);
     if (ok) countTxn(metrics, request, outcome);
     if (ok && tookMs > traceAfterMs) this.#options.slowTraces.readTxn(outcome, startMs, nowMs);
-    if (tookMs <= warnAfterMs) return;
+    if (!this.#countIfSlow(tookMs)) return;
     const counts = ok
       ? outcome.responses.map((op) =>
           op.kind === "range" ? `range_response_count:${op.range.kvs.length}` : "",
@@ -116,6 +116,14 @@ export class ReadTimes {
     this.#warn("read-only txn ", txnText(request), tookMs, response, ok ? undefined : outcome);
   }
 
+  /** Returns whether a warning is due. An overloaded member must not describe every request for a log that discards it. */
+  #countIfSlow(tookMs: number): boolean {
+    const { metrics, logger, warnAfterMs } = this.#options;
+    if (tookMs <= warnAfterMs) return false;
+    metrics.slowApplies.inc();
+    return logger.enabled("warn");
+  }
+
   #warn(
     prefix: string,
     request: string,
@@ -123,8 +131,7 @@ export class ReadTimes {
     response: string,
     error: EtcdError | undefined,
   ): void {
-    const { metrics, logger, warnAfterMs } = this.#options;
-    metrics.slowApplies.inc();
+    const { logger, warnAfterMs } = this.#options;
     logger.warn("apply request took too long", {
       took: formatGoDuration(tookMs),
       "expected-duration": formatGoDuration(warnAfterMs),

@@ -80,6 +80,7 @@ export class SlowTraces {
 
   /** Traces a request that was proposed through Raft. */
   proposal({ kind, request, bytes }: ProposedRequest, startMs: number, endMs: number): void {
+    if (!this.#options.logger.enabled("info")) return;
     const trace = kind.trace(request, bytes.length);
     if (trace === undefined) return;
     this.write({
