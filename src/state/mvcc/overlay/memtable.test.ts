@@ -48,7 +48,17 @@ describe("KeyChain", () => {
       assert.equal(put(start, start + 100_000).buffer, chunk.buffer);
       assert.ok(memtable.bytes >= 500_000 && memtable.bytes < 501_000, `${memtable.bytes} bytes`);
     }
-    assert.equal(put(300_000, 320_000).buffer.byteLength, 20_000);
+  });
+
+  it("copies few of the values that fill a buffer, and keeps few buffers that hold one value", () => {
+    const memtable = new Memtable(1 as Revision);
+    const chain = memtable.addChain("k", bytes("k"), false);
+    const countShared = (bufferOf: () => Uint8Array) =>
+      Array.from({ length: 80 }, (_, i) => bufferOf().subarray(i * 2000, (i + 1) * 2000)).filter(
+        (value) => memtable.append(chain, 2 as Revision, 0, { ...content, value }).value === value,
+      ).length;
+    const full = new Uint8Array(160_000);
+    assert.deepEqual([countShared(() => full), countShared(() => new Uint8Array(160_000))], [71, 8]);
   });
 
   it("finds the first version after a revision", () => {

@@ -73,8 +73,8 @@ export function ownBytes(view: Uint8Array): Uint8Array {
 
 /** A view is not copied if its buffer is at most twice its size plus this many bytes. */
 const viewSlackBytes = 1024;
-/** A value of this size is not copied if its buffer is at most `sharedBufferRatioMax` times as large. */
-const sharedValueBytesMin = 16 * 1024;
+/** Values of this size may share their buffer. Such buffers take at most `sharedBufferRatioMax` times the size of these values. */
+const sharedValueBytesMin = 1024;
 const sharedBufferRatioMax = 8;
 
 /**
@@ -152,6 +152,8 @@ export class Memtable {
   #hasTombstones = false;
   /** The buffers that large values share. For each, the bytes that count toward `bytes` but belong to no value. */
   readonly #sharedBuffers = new Map<ArrayBufferLike, number>();
+  /** The size of the large values since a buffer was last added to `#sharedBuffers`, except those in such a buffer. */
+  #unsharedBytes = 0;
 
   constructor(baseRevision: Revision) {
     this.baseRevision = baseRevision;
@@ -189,14 +191,18 @@ export class Memtable {
   }
 
   /**
-   * Returns the bytes to keep for a value. One read from a peer holds several large values, so the memtable keeps
-   * that buffer instead of copies, and accounts for all of it.
+   * Returns the bytes to keep for a value. A transaction or a read from a peer holds many large values, so the memtable
+   * keeps that buffer instead of copies, and accounts for all of it.
    */
   #retain(value: Uint8Array): Uint8Array {
     if (value.length < sharedValueBytesMin) return ownBytes(value);
     const { buffer } = value;
-    if (buffer.byteLength > sharedBufferRatioMax * value.length) return value.slice();
     const unusedBefore = this.#sharedBuffers.get(buffer);
+    if (unusedBefore === undefined) {
+      this.#unsharedBytes += value.length;
+      if (buffer.byteLength > sharedBufferRatioMax * this.#unsharedBytes) return value.slice();
+      this.#unsharedBytes = 0;
+    }
     const unused = Math.max(0, (unusedBefore ?? buffer.byteLength) - value.length);
     this.#sharedBuffers.set(buffer, unused);
     this.bytes += unused - (unusedBefore ?? 0);
