@@ -2,6 +2,8 @@
  * A queue of received, unread bytes. It holds only what has arrived, so a length announced by a peer
  * allocates nothing.
  */
+import { Buffer } from "node:buffer";
+import { plain } from "../../../transport/http1/messages.ts";
 
 /**
  * Smaller chunks are coalesced, so that a peer sending a few bytes at a time cannot fill memory with tiny
@@ -86,7 +88,8 @@ export class ByteQueue {
       this.#skip(count);
       return view;
     }
-    const copy = new Uint8Array(count);
+    // Every byte is overwritten, so the memory need not be cleared.
+    const copy = plain(Buffer.allocUnsafeSlow(count));
     for (let filled = 0; filled < count; ) {
       const chunk = this.#chunks[0]!;
       const part = chunk.subarray(this.#at, Math.min(chunk.length, this.#at + count - filled));
