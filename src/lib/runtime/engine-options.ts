@@ -9,6 +9,8 @@ import { openLibc } from "./libc.ts";
 
 /** The defaults of the variables. Bun exits on an unknown `BUN_JSC_` option, which the `compiled` suite would detect. */
 export const engineOptions: Readonly<Record<string, string>> = {
+  // By default, a hot function with branches that never run waits up to five more periods before it is optimized.
+  BUN_JSC_maximumOptimizationDelay: "0",
   // The last compiler tier costs more than it saves, except in the most frequently run functions.
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "2000000",
   // Collect when the heap has doubled. By default it triples on a host with 16 GiB or more.
