@@ -3,14 +3,13 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { concatBytes } from "../lib/bytes.ts";
 import { messageOf } from "../lib/caught.ts";
 import { EntriesFileError } from "./entries-file.ts";
-import type { BackupKeys } from "./keys.ts";
+import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";
 import { BackupKeyError, BadFileError, tryRead } from "./read-files.ts";
 import { CorruptSnapshotError } from "./read-snapshot.ts";
 import { type BackupContent, type BackupTarget, BackupTargetError, checkedContent } from "./target.ts";
 import { readTimelineFile } from "./timeline-file.ts";
 
-const ageMagic = Buffer.from("age-encryption.org/v1\n");
 /** The cipher is JavaScript on the main thread. It takes about 1 ms for this many bytes, and several on a small device. */
 const bytesPerIteration = 64 * 1024;
 

@@ -4,6 +4,9 @@ import { readFile } from "node:fs/promises";
 import type { Decrypter, Encrypter } from "age-encryption";
 import { messageOf } from "../lib/caught.ts";
 
+/** The first bytes of every age file. */
+export const ageMagic = Buffer.from("age-encryption.org/v1\n");
+
 /** The identities of one key file. The first encrypts, and all of them decrypt. */
 export interface BackupKeys {
   /** One per identity, in the order of the file; at least one. */

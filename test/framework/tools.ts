@@ -10,6 +10,7 @@ import { mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
 
 const goPackages = {
+  age: ["age", "filippo.io/age/cmd/age"],
   etcd: ["etcd", "go.etcd.io/etcd/server/v3"],
   /** etcd 3.4.13, 3.5.16 and 3.6.6, whose data formats differ from those of later versions. */
   "etcd-3.4": ["etcd-3.4", "go.etcd.io/etcd"],

@@ -71,6 +71,8 @@ networkPolicy:
 backup:
   # Target of continuous backups: s3://bucket/prefix, or the path of a shared volume. Empty disables backups.
   to: ""
+  # Secret with the key backup.key, written by `etclite utl keygen`. Empty disables the encryption of backups.
+  keySecret: ""
   # Maximum backup lag (RPO) while the target is reachable. Defaults to 10s.
   delay: ""
   # Interval between snapshots. Defaults to 24h.

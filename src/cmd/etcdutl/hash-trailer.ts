@@ -3,6 +3,7 @@
  * so the file size shows whether the 32-byte hash is present.
  */
 import { createHash } from "node:crypto";
+import { ageMagic } from "../../backup/keys.ts";
 import type { Disk } from "../../lib/disk.ts";
 import { confirmRead } from "../../lib/runtime/confirm-read.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
@@ -10,6 +11,19 @@ import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 export const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
+
+/** @throws Error if the file is a snapshot of an encrypted backup, or cannot be opened. */
+export async function rejectEncrypted(disk: Disk, path: string): Promise<void> {
+  const head = new Uint8Array(ageMagic.length);
+  const file = await disk.open(path, "read");
+  // The caller reads the file again, and handles read errors.
+  await file.read(head, 0).catch(() => 0);
+  await file.close();
+  if (!ageMagic.equals(head)) return;
+  throw new Error(
+    `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,
+  );
+}
 
 /**
  * Returns the checksums of the verified bytes, for `DatabaseFile.open`.

@@ -15,7 +15,7 @@ import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { goFileError } from "./exit-codes.ts";
-import { verifyHash } from "./hash-trailer.ts";
+import { rejectEncrypted, verifyHash } from "./hash-trailer.ts";
 
 interface SnapshotSource {
   readonly snapshotPath: string;
@@ -90,6 +90,7 @@ async function rejectNonEmpty(dataDir: string): Promise<void> {
 
 async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
   try {
+    await rejectEncrypted(nodeDisk, snapshotPath);
     const checksums = skipHashCheck ? undefined : await verifyHash(nodeDisk, snapshotPath);
     return await DatabaseFile.open(nodeDisk, snapshotPath, checksums);
   } catch (error) {

@@ -25,7 +25,12 @@ export interface ListedBackups {
     readonly to: Point;
     readonly snapshots: readonly string[];
   }[];
-  readonly branches: readonly { readonly id: string; readonly parent?: object }[];
+  readonly branches: readonly {
+    readonly id: string;
+    readonly parent?: object;
+    readonly memberName?: string;
+    readonly keyId?: string;
+  }[];
 }
 
 export async function listBackups(binary: string, target: string): Promise<ListedBackups> {
@@ -100,7 +105,7 @@ export class Restores {
 }
 
 /** Reads the keys of a data directory in the format that `History` uses. */
-async function keysOf(dir: string): Promise<Map<string, string>> {
+export async function keysOf(dir: string): Promise<Map<string, string>> {
   const { backend, close } = await openStopped(dir, 1_000);
   try {
     const store = new MvccStore({ backend, leases: { has: () => false } });

@@ -13,8 +13,10 @@ import { Random, seedFrom } from "../../framework/random.ts";
 import { eventually, Report, skip } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
+import { checkEncryption } from "./encryption.ts";
 import { type FaultyTarget, openFaultyTarget, type TargetKind, targetKinds } from "./faulty-targets.ts";
 import { History } from "./history.ts";
+import { checkLargeUpload } from "./large-upload.ts";
 import { Nemesis } from "./nemesis.ts";
 import { listBackups, Restores } from "./restores.ts";
 import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
@@ -25,15 +27,17 @@ const { options, binary, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings,scale" },
+    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings,encryption,large-upload,scale" },
     files: { type: "string", default: "120000" },
     "timeline-files": { type: "string", default: "4096" },
+    mebibytes: { type: "string", default: "1024" },
     restores: { type: "string", default: "20" },
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --members N     number of members (default 3)
-  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings and scale
+  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings, encryption, large-upload and scale
+  --mebibytes N   the size of the store for "large-upload" (default 1024)
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
   --timeline-files N  how many of them are in one directory (default 4096)
   --restores N    recovery points to restore per target (default 20)
@@ -54,6 +58,14 @@ console.log(`seed ${seed}`);
 const selected = options.only.split(",");
 if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
 if (selected.includes("s3-settings")) await checkClientSettings(report, binary, join(dir, "s3-settings"));
+if (selected.includes("encryption")) await checkEncryption(report, binary, join(dir, "encryption"));
+if (selected.includes("large-upload")) {
+  const check = () =>
+    process.platform === "linux"
+      ? checkLargeUpload(binary, join(dir, "large-upload"), Number(options.mebibytes))
+      : skip("needs Linux");
+  await report.check(`encrypting ${options.mebibytes} MiB needs little memory`, check, 1_800_000);
+}
 if (selected.includes("scale")) {
   const size = { files: Number(options.files), timelineFiles: Number(options["timeline-files"]) };
   const check = () =>
@@ -63,7 +75,7 @@ if (selected.includes("scale")) {
   await report.check(`uploads, retention and restore work beside ${size.files} files`, check, 7_200_000);
 }
 for (const kind of selected.filter(
-  (name) => !["localstack", "s3-settings", "scale"].includes(name),
+  (name) => !["localstack", "s3-settings", "encryption", "large-upload", "scale"].includes(name),
 ) as TargetKind[]) {
   const name = `${restores} random recovery points are restored from ${targetKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {

@@ -72,7 +72,7 @@ async function measureUtl(binary: string, ...args: string[]): Promise<string> {
 }
 
 /** The number of the server's samples below 8, 32 and 128 ms. */
-function delayText(metrics: string): string {
+export function delayText(metrics: string): string {
   const below = (bound: string) =>
     Number(metrics.split(`etclite_event_loop_delay_seconds_bucket{le="${bound}"} `)[1]?.split("\n")[0]);
   const counts = ["0.008", "0.032", "0.128"].map((bound) => `${below(bound)} within ${bound} s`);

@@ -1,9 +1,10 @@
-/** Backups from the chart's Pods to SeaweedFS behind a private CA, and the restore procedure of the chart's README.md. */
+/** Encrypted backups from the chart's Pods to SeaweedFS behind a private CA, and the restore procedure of the chart's README.md. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { createServer } from "node:tls";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
+import { generateKeyFile } from "../../../src/backup/keys.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { eventually, type Report } from "../../framework/report.ts";
 import { commandsOf } from "../../framework/script-run.ts";
@@ -28,7 +29,8 @@ export async function backupChecks({ node, directory, report, install }: BackupS
   const putAndBackUp = async (value: string): Promise<number> => {
     const { revision } = JSON.parse(await ctl(`put a ${value} -w json`)).header;
     const [list] = commands("backups");
-    const isBackedUp = async () => new RegExp(`to ${revision}\\b`).test(await release.retryCommand(list!));
+    const isBackedUp = async () =>
+      new RegExp(`to ${revision}\\b.*, key `).test(await release.retryCommand(list!));
     await eventually(`revision ${revision} is in the backup`, isBackedUp, {
       intervalMs: 500,
       timeoutMs: 60_000,
@@ -93,6 +95,7 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
   node.names.set("s3.storage.svc.cluster.local", [gateway]);
   return {
     s3: { AWS_ACCESS_KEY_ID: s3Keys.accessKey, AWS_SECRET_ACCESS_KEY: s3Keys.secretKey },
+    "backup-key": { "backup.key": await generateKeyFile() },
     "s3-ca": { "ca.crt": ca.cert },
   };
 }

@@ -63,6 +63,7 @@ export const valueSets: Readonly<
       image,
       backup: {
         to: "s3://backups/etclite",
+        keySecret: "backup-key",
         delay: "1s",
         snapshotInterval: "12h",
         retention: "48h",

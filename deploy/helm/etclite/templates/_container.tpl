@@ -110,6 +110,9 @@ volumeMounts:
   {{- if .Values.auth.rootPasswordSecret }}
   - {name: root-password, mountPath: /etc/etclite/root, readOnly: true}
   {{- end }}
+  {{- if .Values.backup.keySecret }}
+  - {name: backup-key, mountPath: /etc/etclite/backup, readOnly: true}
+  {{- end }}
   {{- if .Values.sharedLog.passwordSecret }}
   - {name: shared-log-password, mountPath: /etc/etclite/shared-log-password, readOnly: true}
   {{- end }}

@@ -97,18 +97,24 @@ spec:
             - --initial-cluster=$(ETCD_INITIAL_CLUSTER)
             - --initial-cluster-token=$(ETCD_INITIAL_CLUSTER_TOKEN)
             - --initial-advertise-peer-urls=$(ETCD_INITIAL_ADVERTISE_PEER_URLS)
+            {{- if .Values.backup.keySecret }}
+            - --key-file=/etc/etclite/backup/backup.key
+            {{- end }}
             {{- with .Values.restore.args }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- include "etclite.container" . | nindent 10 }}
       {{- end }}
       containers:
         - name: etclite
           command: [/usr/local/bin/etcd]
-          {{- if or .Values.auth.rootPasswordSecret .Values.extraArgs }}
+          {{- if or .Values.auth.rootPasswordSecret .Values.backup.keySecret .Values.extraArgs }}
           args:
             {{- if .Values.auth.rootPasswordSecret }}
             # Flags, not variables: a binary that does not support them must fail rather than serve without authentication.
             - --enable-authorization
             - --root-password-file=/etc/etclite/root/password
+            {{- end }}
+            {{- if .Values.backup.keySecret }}
+            - --backup-key-file=/etc/etclite/backup/backup.key
             {{- end }}
             {{- with .Values.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- end }}
@@ -153,6 +159,13 @@ spec:
             secretName: {{ . }}
             defaultMode: 0440
             items: [{key: {{ $.Values.auth.rootPasswordKey }}, path: password}]
+        {{- end }}
+        {{- with .Values.backup.keySecret }}
+        - name: backup-key
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+            items: [{key: backup.key, path: backup.key}]
         {{- end }}
         {{- with .Values.sharedLog.passwordSecret }}
         - name: shared-log-password

@@ -3,6 +3,7 @@
  * because servers and watches print concurrently.
  */
 import type { CodeBlocks } from "../../../framework/document-session.ts";
+import type { ToolName } from "../../../framework/tools.ts";
 import { guides } from "./guides.ts";
 
 export interface Document {
@@ -15,6 +16,8 @@ export interface Document {
   readonly hasPostgres?: true;
   /** The document may require a newer Node version than the host has. */
   readonly needsNewNode?: true;
+  /** Tools that the document expects in PATH. */
+  readonly tools?: readonly ToolName[];
   /** Builds the script from the document's blocks. By default, all blocks run verbatim and in order. */
   readonly script?: (page: CodeBlocks) => string;
   /** An excerpt of each `sh` block that `script` omits, with the reason. */

@@ -79,6 +79,23 @@ etclite ctl --user root:new user list`;
   return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
 }
 
+/** The real etcd serves what `age` and `etcdutl` have recovered. */
+function encryption(page: CodeBlocks): string {
+  const urls = "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379";
+  const get = (server: string) => `${server} ${urls} --listen-peer-urls http://127.0.0.1:2380 2>> server.log &
+ready
+etcdctl get greeting --print-value-only | sed 's/^/${server.split(" ")[0]}: /'
+stop`;
+  return `${serverFunctions}${page.take("keygen > backup.key", "utl restore", "mv backup.key", "cat new.key old.key")}
+grep -r -l -e greeting -e hello backups || echo no plaintext
+etclite utl backups --from backups -w table
+${page.take("age --decrypt")}
+${get("etcd --data-dir plain.etcd")}
+${get("etclite --name default --data-dir restored.etcd")}
+etclite utl snapshot status "$(ls backups/*/snapshot-*.db | tail -n 1)" || true
+age --decrypt --identity new.key "$(ls backups/*/snapshot-*.db | head -n 1)" > /dev/null || true`;
+}
+
 function auditLog(page: CodeBlocks): string {
   return `${serverFunctions}start --audit-log audit.log
 etclite ctl user add root:secret
@@ -228,6 +245,22 @@ export const guides: readonly Document[] = [
     expected: {
       "the user writes and reads its key": /^\/app\/greeting\nhello$/m,
       "the new root password works": /Password updated\nalice\nroot$/m,
+    },
+  },
+  {
+    path: "docs/operations/encryption.md",
+    workDir: "empty",
+    tools: ["age", "etcd", "etcdctl", "etcdutl"],
+    script: encryption,
+    notRun: { luksFormat: "needs a spare partition, device-mapper and a TPM" },
+    expected: {
+      "the backup is intact and has no plaintext": /^All \d+ files are intact\.$[\s\S]*^no plaintext$/m,
+      "the listing shows both keys after the rotation":
+        / 2 snapshots, .*, key (\w{16}) and key (?!\1)\w{16}$/m,
+      "etclite serves the restored key": /^etclite: hello$/m,
+      "etcd serves the decrypted snapshot": /^etcd: hello$/m,
+      "an encrypted snapshot file is recognized": /^Error: \S+ is encrypted: /m,
+      "the new key does not decrypt the old snapshot": /^age: error: no identity matched/m,
     },
   },
   {

@@ -19,6 +19,7 @@ import { fetchBinary, node as newNode } from "../../../framework/runtimes.ts";
 import { commonOptions, scratchDir } from "../../../framework/scratch.ts";
 import { ScriptRun } from "../../../framework/script-run.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
+import { tool } from "../../../framework/tools.ts";
 import { type Document, documents } from "./documents.ts";
 
 const { values: options } = parseArgs({
@@ -61,7 +62,10 @@ async function runDocument(document: Document): Promise<void> {
   const server = document.hasServer && (await startServer(ports));
   const postgres = document.hasPostgres && (await PostgresServer.start({ tls: true }));
   const node = document.needsNewNode && dirname(await fetchBinary(newNode));
-  const path = [node, binaryDir, process.env["PATH"]].filter(Boolean).join(":");
+  const tools = await Promise.all((document.tools ?? []).map(tool));
+  const path = [node, ...tools.map((binary) => dirname(binary)), binaryDir, process.env["PATH"]]
+    .filter(Boolean)
+    .join(":");
   const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,
     HOME: process.env["HOME"],

@@ -1,0 +1,51 @@
+/** Measures a server while it uploads a large snapshot and reads it back, without and with encryption. Linux only. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { checkpointFileName } from "../../../src/backup/checkpoint.ts";
+import { generateKeyFile } from "../../../src/backup/keys.ts";
+import { eventually } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { TestClient } from "../../framework/test-client.ts";
+import { delayText } from "./scale.ts";
+
+const mebibyte = 1024 * 1024;
+
+export async function checkLargeUpload(binary: string, dir: string, mebibytes: number): Promise<void> {
+  const first = await ServerProcess.ready({ binary, dir });
+  const client = new TestClient(first.url);
+  const value = randomBytes(mebibyte / 8).toString("hex");
+  for (let i = 0; i < 4 * mebibytes; i++) await client.put(`key ${i}`, value, { timeoutMs: 60_000 });
+  client.close();
+  await first.stop(120_000);
+  const [target, keyFile] = [join(dir, "target"), join(dir, "backup.key")];
+  const checkpoint = join(first.dataDir, "member", checkpointFileName);
+  writeFileSync(keyFile, await generateKeyFile());
+
+  /** Returns the peak of the anonymous memory in MiB. */
+  const measure = async (name: string, ...flags: string[]): Promise<number> => {
+    const { clientPort, peerPort } = first;
+    const server = await ServerProcess.ready({
+      binary,
+      dir,
+      clientPort,
+      peerPort,
+      flags: [`--backup-to=${target}`, ...flags],
+    });
+    let peak = 0;
+    const isVerified = () => {
+      peak = Math.max(peak, Math.round(server.anonymousBytes() / mebibyte));
+      return existsSync(checkpoint) && readFileSync(checkpoint, "utf8").includes('"verified"');
+    };
+    await eventually("the snapshot is verified", isVerified, { intervalMs: 50, timeoutMs: 600_000 });
+    const delays = delayText(await (await fetch(`${server.url}/metrics`)).text());
+    console.log(`     ${name}: ${server.cpuSeconds()} s of CPU, ${peak} MiB; event loop delay: ${delays}`);
+    await server.stop();
+    for (const path of [target, checkpoint]) rmSync(path, { recursive: true });
+    return peak;
+  };
+  const plainPeak = await measure("plaintext");
+  const peak = await measure("encrypted", `--backup-key-file=${keyFile}`);
+  assert.ok(peak <= plainPeak + 64, `encryption needs ${peak - plainPeak} MiB`);
+}
