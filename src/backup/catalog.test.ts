@@ -3,11 +3,14 @@ import { describe, it } from "node:test";
 import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
 import { listErrorsOf, readCatalog } from "./catalog.ts";
+import { EncryptedTarget } from "./encrypted-target.ts";
 import { EntriesWriter } from "./entries-file.ts";
+import { generateKeyFile } from "./keys.ts";
 import { type Goal, planRestore } from "./plan-restore.ts";
 import { forEachEntry } from "./read-files.ts";
 import { BackupTargetError } from "./target.ts";
 import { beginMs, link, TestBackup } from "./testing/test-backup.ts";
+import { keysFrom } from "./testing/test-keys.ts";
 
 const revision = (value: number): Goal => ({ revision: value as Revision });
 const time = (seconds: number): Goal => ({ atMs: beginMs + seconds * 1000 });
@@ -43,6 +46,22 @@ describe("the catalog", () => {
     assert.equal(await backup.plan({}, second), "10 11-20 21-24 25-28");
     backup.timeline({ parent: link(second, 28) }, "entries 29-40");
     assert.deepEqual(await backup.windows(), ["10-40"]);
+  });
+
+  it("recognizes that upload with a key although it is not encrypted, and names a key that prevents the comparison", async () => {
+    const keys = await keysFrom(await generateKeyFile());
+    const backup = new TestBackup();
+    const first = backup.timeline({}, "snapshot 10", "entries 11-20", "entries 21-30");
+    const second = backup.timeline({ parent: link(first, 20), keyId: keys.ids[0] }, "entries 21-40");
+    const target = new EncryptedTarget(backup.target, keys);
+    for (const { name, bytes } of await backup.target.list(`${second}/entries-`)) {
+      const content = backup.target.files.get(name)!;
+      await target.remove(name);
+      await target.create(name, [content], bytes);
+    }
+    assert.equal(planRestore((await readCatalog(target)).histories, {}).window.to.index, 40);
+    const { histories } = await readCatalog(new EncryptedTarget(backup.target, undefined));
+    assert.throws(() => planRestore(histories, {}), new RegExp(`encrypted with key ${keys.ids[0]}`));
   });
 
   it("never chooses between unrelated servers, whatever their cluster IDs, positions and times are", async () => {
@@ -212,11 +231,11 @@ describe("the catalog", () => {
     };
     const order: string[] = [];
     setImmediate(() => order.push("other work"));
-    await forEachEntry(target, "file", () => order.push("entry"));
+    await forEachEntry(target, "file", {}, () => order.push("entry"));
     assert.deepEqual(order, ["other work", "entry"]);
     bytes[2 << 20] = 1;
     await assert.rejects(
-      forEachEntry(target, "file", () => {}),
+      forEachEntry(target, "file", {}, () => {}),
       /checksum does not match/,
     );
   });

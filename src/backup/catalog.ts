@@ -4,7 +4,7 @@
 import type { RaftIndex } from "../lib/ids.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
-import { forEachEntry, logFiles, tryRead } from "./read-files.ts";
+import { BackupKeyError, type BadFileError, forEachEntry, logFiles, tryRead } from "./read-files.ts";
 import type { BackupTarget } from "./target.ts";
 import {
   ancestry,
@@ -55,10 +55,13 @@ export async function readCatalog(target: BackupTarget, options: ScanOptions = {
   const duplicates = new Map<Timeline, History>();
   for (const tip of tips) {
     const history = historyEndingAt(tip, timelines);
+    let keyError: string | undefined;
     for (const longer of histories) {
-      if (!duplicates.has(tip) && (await isPrefixOf(target, history, longer))) duplicates.set(tip, longer);
+      const isPrefix = !duplicates.has(tip) && (await isPrefixOf(target, history, longer));
+      if (isPrefix === true) duplicates.set(tip, longer);
+      else if (isPrefix instanceof BackupKeyError) keyError = isPrefix.message;
     }
-    if (!duplicates.has(tip)) histories.push(history);
+    if (!duplicates.has(tip)) histories.push({ ...history, keyError });
   }
   return { timelines, histories: histories.sort((a, b) => (a.tip.id < b.tip.id ? -1 : 1)), duplicates };
 }
@@ -90,27 +93,31 @@ export function forkIndexOf(a: History, b: History): number | undefined {
   return shared && Math.min(shared.through, ofB.get(shared.timeline)!);
 }
 
-/** Whether `longer` holds the same entries as `shorter` after their fork. Entries that cannot be compared count as different. */
-async function isPrefixOf(target: BackupTarget, shorter: History, longer: History): Promise<boolean> {
+/** Whether `longer` holds the same entries as `shorter` after their fork. Returns the error if a file prevents the comparison. */
+async function isPrefixOf(
+  target: BackupTarget,
+  shorter: History,
+  longer: History,
+): Promise<boolean | BadFileError> {
   const forkIndex = forkIndexOf(shorter, longer);
   if (forkIndex === undefined) return false;
   const hasOwnEntries = ({ segments }: History) => segments.some(({ last }) => last.index > forkIndex);
   if (!hasOwnEntries(shorter) || !hasOwnEntries(longer)) return true;
-  const { entries } = await fingerprintOf(target, shorter);
-  if (entries.length === 0) return false;
+  const { entries, badFile } = await fingerprintOf(target, shorter);
+  if (badFile instanceof BackupKeyError || entries.length === 0) return badFile ?? false;
   const afterIndex = entries[0]!.index - 1;
   const compare = async () => {
     let isSame = true;
     const sources = sourcesAfter(longer, afterIndex);
     for await (const { name } of logFiles(target, sources, afterIndex, afterIndex + entries.length)) {
-      await forEachEntry(target, name, (entry) => {
+      await forEachEntry(target, name, { isForComparison: true }, (entry) => {
         const expected = entries[entry.index - afterIndex - 1];
         isSame &&= expected === undefined || isSameEntry(expected, entry);
       });
     }
     return isSame;
   };
-  return (await tryRead(target, compare)) === true;
+  return tryRead(target, compare);
 }
 
 /** The reasons why the catalog may lack files. Empty if the listing is complete. */

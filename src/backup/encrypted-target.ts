@@ -7,7 +7,13 @@ import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";
 import { BackupKeyError, BadFileError, tryRead } from "./read-files.ts";
 import { CorruptSnapshotError } from "./read-snapshot.ts";
-import { type BackupContent, type BackupTarget, BackupTargetError, checkedContent } from "./target.ts";
+import {
+  type BackupContent,
+  type BackupTarget,
+  BackupTargetError,
+  checkedContent,
+  type ReadOptions,
+} from "./target.ts";
 import { readTimelineFile } from "./timeline-file.ts";
 
 /** The cipher is JavaScript on the main thread. It takes about 1 ms for this many bytes, and several on a small device. */
@@ -60,7 +66,7 @@ export class EncryptedTarget implements BackupTarget {
   }
 
   /** @throws also BackupKeyError, and CorruptSnapshotError or EntriesFileError if the file is not authentic. */
-  async *read(name: string): Chunks {
+  async *read(name: string, options?: ReadOptions): Chunks {
     if (parseName(name)?.kind === "metadata") return yield* this.#inner.read(name);
     const source = withFirstChunkOf(ageMagic.length, this.#inner.read(name));
     try {
@@ -68,7 +74,7 @@ export class EncryptedTarget implements BackupTarget {
       if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
         return yield* this.#decrypt(name, streamOf(inSlices([head], source)));
       }
-      if (this.#keys !== undefined) await this.#checkPlaintext(name);
+      if (this.#keys !== undefined && !options?.isForComparison) await this.#checkPlaintext(name);
       yield head;
       yield* source;
     } finally {

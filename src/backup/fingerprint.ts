@@ -50,7 +50,7 @@ async function readTail(
   endIndex = Number.MAX_SAFE_INTEGER,
 ): Promise<Entry[]> {
   const tail: Entry[] = [];
-  await forEachEntry(target, name, (entry) => {
+  await forEachEntry(target, name, { isForComparison: true }, (entry) => {
     if (entry.index >= endIndex) return;
     if (isRequest(entry)) tail.length = 0;
     tail.push(entry);

@@ -37,6 +37,8 @@ export interface History {
   readonly holes: readonly Hole[];
   /** The last index in any file, restorable or not; 0 without files. */
   readonly endIndex: number;
+  /** Set if a missing key left open whether a longer history contains this one. */
+  readonly keyError?: string | undefined;
 }
 
 /** `lineage` is ordered oldest first and is not empty. */

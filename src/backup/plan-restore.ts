@@ -140,13 +140,14 @@ function withoutSuperseded(histories: readonly History[]): readonly History[] {
 
 function onlyOne(histories: readonly History[]): History {
   if (histories.length === 1) return histories[0]!;
+  const keyError = histories.find((history) => history.keyError)?.keyError;
   const choices = histories.map(({ tip, windows }) => {
     const { to } = windows.at(-1)!;
     const writer = tip.info === undefined ? "" : ` (${describeWriter(tip.info)})`;
     return `--timeline ${tip.id}${writer}, whose latest revision is ${to.revision} at ${timeText(to)}`;
   });
   throw new NoRecoveryPointError(
-    `the backup has ${histories.length} separate histories: choose ${choices.join(", or ")}`,
+    `${keyError ? `${keyError}. Without that key, ` : ""}the backup has ${histories.length} separate histories: choose ${choices.join(", or ")}`,
   );
 }
 

@@ -7,7 +7,7 @@ import { confirmRead } from "../lib/runtime/confirm-read.ts";
 import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { type BackupTarget, BackupTargetError, type ListedFile } from "./target.ts";
+import { type BackupTarget, BackupTargetError, type ListedFile, type ReadOptions } from "./target.ts";
 
 export type SnapshotFile = SnapshotName & ListedFile;
 export type LogFile = EntriesName & ListedFile;
@@ -131,9 +131,13 @@ const recordsPerIteration = 4096;
 const bytesPerIteration = 1024 * 1024;
 
 /** Returns an entries file and the CRC-32 that it should end with. Joining a file of 16 MiB at once would take 20 ms. */
-async function readWithChecksum(target: BackupTarget, name: string): Promise<[Uint8Array, number]> {
+async function readWithChecksum(
+  target: BackupTarget,
+  name: string,
+  options?: ReadOptions,
+): Promise<[Uint8Array, number]> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of target.read(name)) chunks.push(chunk);
+  for await (const chunk of target.read(name, options)) chunks.push(chunk);
   const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
   let [at, yieldedAt, checksum] = [0, 0, 0];
   for (const chunk of chunks) {
@@ -162,10 +166,11 @@ export function readEntries(target: BackupTarget, name: string): Promise<Iterabl
 export async function forEachEntry(
   target: BackupTarget,
   name: string,
+  options: ReadOptions,
   visit: (entry: Entry) => void,
 ): Promise<void> {
   let records = 0;
-  for (const record of readEntriesFile(name, ...(await readWithChecksum(target, name)))) {
+  for (const record of readEntriesFile(name, ...(await readWithChecksum(target, name, options)))) {
     if ("entry" in record) visit(record.entry);
     if (++records % recordsPerIteration === 0) await nextIteration();
   }
@@ -182,7 +187,7 @@ export async function verifyFile(
     return;
   }
   let [first, last] = [0, 0];
-  await forEachEntry(target, file.name, ({ index }) => {
+  await forEachEntry(target, file.name, {}, ({ index }) => {
     last = index;
     first ||= index;
   });

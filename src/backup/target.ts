@@ -13,7 +13,7 @@ export interface BackupTarget {
   /** The distinct first path components of all names, sorted and without the slash. May include empty directories. */
   directories(): Promise<readonly string[]>;
   /** A file's content in chunks. Leaving the loop early releases its resources. */
-  read(name: string): AsyncIterable<Uint8Array>;
+  read(name: string, options?: ReadOptions): AsyncIterable<Uint8Array>;
   /**
    * Resolves when the complete file is durable. An incomplete file is never visible. `content` must have `totalBytes`.
    * Rejects with `NameTakenError` if the name exists, and leaves that file unchanged.
@@ -28,6 +28,11 @@ export interface BackupTarget {
 
 /** Chunks that are not modified after they are passed. */
 export type BackupContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+export interface ReadOptions {
+  /** The content is only compared with other entries, so it need not be authenticated. */
+  readonly isForComparison?: boolean;
+}
 
 /** Hints that save work. A target may ignore them. */
 export interface ListOptions {

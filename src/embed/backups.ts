@@ -37,7 +37,7 @@ interface BackedUp {
 
 /** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
 export async function openBackups(config: Config): Promise<Backups> {
-  // The writer compares unencrypted entries with its log, and never restores them.
+  // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores nothing.
   const target = await openTarget(config.backupTo, config.backupKeyFile, true);
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
