@@ -47,6 +47,17 @@ export interface RangeResponse {
   readonly count: number;
 }
 
+/** A RangeResponse whose rows are in wire format. */
+export interface EncodedRange {
+  /** Concatenated, these are the `kvs` fields. They must not be modified. */
+  readonly batches: readonly Uint8Array[];
+  /** The number of rows in `batches`, and their size. */
+  readonly rows: number;
+  readonly bytes: number;
+  readonly more: boolean;
+  readonly count: number;
+}
+
 export interface PutRequest {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -105,15 +116,15 @@ export interface TxnRequest {
  * created, and is the only field that etcd sets in the operation's response header. For a range, it is one
  * lower before the transaction's first write than after it.
  */
-export type ResponseOp =
-  | { readonly kind: "range"; readonly range: RangeResponse; readonly revision: number }
+export type ResponseOp<Range = EncodedRange> =
+  | { readonly kind: "range"; readonly range: Range; readonly revision: number }
   | { readonly kind: "put"; readonly put: PutResponse; readonly revision: number }
   | {
       readonly kind: "deleteRange";
       readonly deleteRange: DeleteRangeResponse;
       readonly revision: number;
     }
-  | { readonly kind: "txn"; readonly txn: TxnResponse };
+  | { readonly kind: "txn"; readonly txn: TxnResponse<Range> };
 
 export interface CompactionRequest {
   readonly revision: number;
@@ -121,9 +132,9 @@ export interface CompactionRequest {
   readonly physical: boolean;
 }
 
-export interface TxnResponse {
+export interface TxnResponse<Range = EncodedRange> {
   readonly succeeded: boolean;
-  readonly responses: readonly ResponseOp[];
+  readonly responses: readonly ResponseOp<Range>[];
   /**
    * The revision after the transaction, used in the header of the top-level response. It is 0 for a nested
    * transaction, whose header etcd leaves empty.

@@ -6,11 +6,9 @@
  */
 
 import { noBytes } from "../lib/bytes.ts";
-import type { Steps } from "../lib/steps.ts";
-import type { ChunkWriter } from "./chunk-writer.ts";
-import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
+import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
-import type { KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
+import type { EncodedRange, KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
@@ -71,22 +69,23 @@ export function readRangeRequest(reader: Reader, into: RangeRequest): RangeReque
 
 /** Encodes a complete response into one buffer. Intended for responses with few rows. */
 export function encodeRangeResponse(header: HeaderFields, response: RangeResponse): Uint8Array {
-  const buffer = new Uint8Array(rangeResponseSize(header, response));
-  return checkFilled(buffer, writeRangeResponse(buffer, 0, header, response));
+  const buffer = new Uint8Array(headerSize(header) + rowsSize(response.kvs) + rangeEndSize(response));
+  const at = writeRows(buffer, writeHeader(buffer, 0, header), kvsTag, response.kvs);
+  return checkFilled(buffer, writeRangeEnd(buffer, at, response));
 }
 
-export function rangeResponseSize(header: HeaderFields, response: RangeResponse): number {
-  return headerSize(header) + rowsSize(response.kvs) + rangeEndSize(response);
+export function rangeResponseSize(header: HeaderFields, response: EncodedRange): number {
+  return headerSize(header) + response.bytes + rangeEndSize(response);
 }
 
 export function writeRangeResponse(
   buffer: Uint8Array,
   at: number,
   header: HeaderFields,
-  response: RangeResponse,
+  response: EncodedRange,
 ): number {
   at = writeHeader(buffer, at, header);
-  at = writeRows(buffer, at, kvsTag, response.kvs);
+  for (const batch of response.batches) at = writeBytes(buffer, at, batch);
   return writeRangeEnd(buffer, at, response);
 }
 
@@ -98,16 +97,6 @@ function rangeEndSize(end: RangeEnd): number {
 
 function writeRangeEnd(buffer: Uint8Array, at: number, end: RangeEnd): number {
   return writeNumberField(buffer, writeBoolField(buffer, at, 0x18, end.more), 0x20, end.count);
-}
-
-export function* writeRangeChunks(
-  chunks: ChunkWriter,
-  header: HeaderFields,
-  response: RangeResponse,
-): Steps<void> {
-  chunks.push(encodeHeader(header));
-  yield* chunks.rows(kvsTag, response.kvs);
-  chunks.push(encodeRangeEnd(response));
 }
 
 /** Encodes a batch of rows as one chunk of a response. */

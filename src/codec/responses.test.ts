@@ -20,6 +20,7 @@ import {
   encodeRangeStreamRows,
 } from "./range.ts";
 import {
+  encodedRange,
   plainDeleteRangeResponse,
   plainKeyValue,
   plainPutResponse,
@@ -179,7 +180,7 @@ describe("large responses", () => {
 
   it("are encoded in bounded chunks that match the single-buffer encoding", () => {
     for (const kvs of [manyRows(5000, 100), manyRows(300, 10_000), manyRows(2000, 0)]) {
-      const range = { kvs, more: true, count: 1e6 };
+      const range = encodedRange({ kvs, more: true, count: 1e6 });
       const deleted = { deleted: kvs.length, prevKvs: kvs };
       const deletion = collectChunks(encodeDeleteRangeResponseChunks(fields, deleted));
       assert.ok(deletion.steps >= 1 && deletion.chunks.every((chunk) => chunk.length < 64 * 1024 + 10_100));
@@ -207,7 +208,7 @@ describe("large responses", () => {
 
   it("are not chunked and do not yield below the size threshold", () => {
     const kvs = manyRows(3, 10);
-    const range = { kvs, more: false, count: 3 };
+    const range = encodedRange({ kvs, more: false, count: 3 });
     const txn = {
       succeeded: false,
       revision: 7,

@@ -18,13 +18,15 @@ import {
   writeLength,
 } from "./protowire-write.ts";
 import { encodePutResponse, putResponseSize, writePutResponse } from "./put.ts";
-import { rangeResponseSize, writeRangeChunks, writeRangeResponse } from "./range.ts";
+import { encodeRangeEnd, rangeResponseSize, writeRangeResponse } from "./range.ts";
 
 /**
  * The cost of encoding an operation, excluding its rows, expressed in bytes for comparison with
  * `singlePassBytesMax`.
  */
 const opOverheadBytes = 256;
+/** Encoded rows are copied into a single buffer only if they are few, because chunks need no copy. */
+const rangeCopyWeight = 16;
 const succeededTag = 0x10;
 const responsesTag = 0x1a;
 const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const;
@@ -126,7 +128,7 @@ function estimateTxnSize(response: TxnResponse): number {
   let size = response.responses.length * opOverheadBytes;
   for (const op of response.responses) {
     if (size > singlePassBytesMax) break;
-    if (op.kind === "range") size += estimateRowsSize(op.range.kvs);
+    if (op.kind === "range") size += op.range.bytes * rangeCopyWeight;
     else if (op.kind === "deleteRange") size += estimateRowsSize(op.deleteRange.prevKvs);
     else if (op.kind === "txn") size += estimateTxnSize(op.txn);
     else if (op.put.prevKv !== undefined) size += estimateRowsSize([op.put.prevKv]);
@@ -156,7 +158,8 @@ function* writeResponseChunks(chunks: ChunkWriter, op: ResponseOp): Steps<void> 
   }
   const header = opHeader(op.revision);
   if (op.kind === "range") {
-    yield* writeRangeChunks(chunks, header, op.range);
+    for (const chunk of [encodeHeader(header), ...op.range.batches, encodeRangeEnd(op.range)])
+      chunks.push(chunk);
   } else if (op.kind === "deleteRange") {
     yield* writeDeleteRangeChunks(chunks, header, op.deleteRange);
   } else {

@@ -41,7 +41,14 @@ const latin1Write: Latin1Write | undefined = (
 
 export function fromBinaryKey(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(key.length);
-  if (key.length > chunk && latin1Write !== undefined) latin1Write.call(bytes, key, 0, key.length);
+  if (key.length > chunk) writeBinaryKey(bytes, 0, key);
   else for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
   return bytes;
+}
+
+/** Writes the bytes of `key` at offset `at`, and returns the offset after them. */
+export function writeBinaryKey(bytes: Uint8Array, at: number, key: string): number {
+  if (latin1Write !== undefined) latin1Write.call(bytes, key, at, key.length);
+  else for (let i = 0; i < key.length; i++) bytes[at + i] = key.charCodeAt(i);
+  return at + key.length;
 }

@@ -7,6 +7,7 @@ import type {
   Compare,
   DeleteRangeRequest,
   DeleteRangeResponse,
+  EncodedRange,
   KeyValue,
   PutRequest,
   PutResponse,
@@ -17,6 +18,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../kv.ts";
+import { encodeRangeRows } from "../range.ts";
 
 export function plainKeyValue(kv: mvccpb.KeyValue): KeyValue {
   return {
@@ -105,6 +107,17 @@ export function plainPutResponse(response: pb.PutResponse): PutResponse {
   return { prevKv: response.prevKv && plainKeyValue(response.prevKv) };
 }
 
+export function encodedRange({ kvs, more, count }: RangeResponse): EncodedRange {
+  const batches = kvs.map((kv) => encodeRangeRows([kv]));
+  return {
+    batches,
+    rows: kvs.length,
+    bytes: batches.reduce((sum, { length }) => sum + length, 0),
+    more,
+    count,
+  };
+}
+
 export function plainDeleteRangeResponse(response: pb.DeleteRangeResponse): DeleteRangeResponse {
   return { deleted: Number(response.deleted), prevKvs: response.prevKvs.map(plainKeyValue) };
 }
@@ -121,7 +134,7 @@ function plainResponseOp(op: pb.ResponseOp): ResponseOp {
   const revision = Number(op.response.value?.header?.revision ?? 0n);
   switch (op.response.case) {
     case "responseRange":
-      return { kind: "range", range: plainRangeResponse(op.response.value), revision };
+      return { kind: "range", range: encodedRange(plainRangeResponse(op.response.value)), revision };
     case "responsePut":
       return { kind: "put", put: plainPutResponse(op.response.value), revision };
     case "responseDeleteRange":

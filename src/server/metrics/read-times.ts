@@ -108,9 +108,7 @@ export class ReadTimes {
     if (ok && tookMs > traceAfterMs) this.#options.slowTraces.readTxn(outcome, startMs, nowMs);
     if (!this.#countIfSlow(tookMs)) return;
     const counts = ok
-      ? outcome.responses.map((op) =>
-          op.kind === "range" ? `range_response_count:${op.range.kvs.length}` : "",
-        )
+      ? outcome.responses.map((op) => (op.kind === "range" ? `range_response_count:${op.range.rows}` : ""))
       : [];
     const response = ok ? `responses:<${counts.join(" ")}>` : "";
     this.#warn("read-only txn ", txnText(request), tookMs, response, ok ? undefined : outcome);

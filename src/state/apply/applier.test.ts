@@ -55,7 +55,7 @@ describe("a transaction that writes and reads", () => {
     const proposed = { kind: txn, bytes: new Uint8Array(0), request, waiter: { cancelled } };
     const entry = proposals.entry(proposed, 0, (_error, result) => {
       const response = (result as TxnResponse).responses[1];
-      if (response?.kind === "range") read = response.range.kvs.length;
+      if (response?.kind === "range") read = response.range.rows;
     });
     assert.equal(applier.apply({ ...entry, term: 1 as Term, index: 1 as RaftIndex }), undefined);
     return { written: store.get(utf8("a")) !== undefined, read };

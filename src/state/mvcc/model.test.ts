@@ -2,6 +2,7 @@
  * Compares the store with the naive etcd model on random histories, with randomly timed seals, backend
  * writes, compactions and crashes, and with long reads that overlap them. A failure prints its seed; reproduce it with `MVCC_SEED=… MVCC_RUNS=1`.
  */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -24,6 +25,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { checkTxn } from "./check/check-txn.ts";
 import type { MvccStore } from "./store.ts";
 import { backendsUnderTest } from "./testing/backends.ts";
+import { decodedRange, decodedTxn } from "./testing/decode.ts";
 import { ops, txnRequest } from "./testing/requests.ts";
 import { StoreUnderTest } from "./testing/store-under-test.ts";
 
@@ -119,7 +121,7 @@ class Run {
     const read = () => {
       pause();
       assert.equal(this.#tested.store.revision, before);
-      const { revision: _, ...actual } = finish(this.#tested.store.range(fullRange));
+      const { revision: _, ...actual } = finish(decodedRange(this.#tested.store, fullRange));
       assert.deepEqual(plain(actual), expectedRead);
       assert.deepEqual(plain(finish(collect(this.#tested.store, fullRange, 2))), expectedRead);
     };
@@ -220,7 +222,7 @@ class Run {
       const txn = txnRequest({ success: [...pauseOps, nested] });
       const expected = model.txn(txn);
       const read = { name, revision: Math.min(revision, count.range.revision) };
-      if (name === "txn") return { ...read, expected, steps: store.readTxn(txn) };
+      if (name === "txn") return { ...read, expected, steps: decodedTxn(store.readTxn(txn)) };
       return { ...read, expected: undefined, steps: store.checkTxnResponseSize(txn) };
     }
     const at = this.#readableRevision();
@@ -274,7 +276,7 @@ class Run {
     const revision = this.#readableRevision() as Revision;
     // A long read must not have left a wrong count in a cache.
     const counts = txnRequest({ success: [this.#countOp(), this.#countOp()] });
-    assert.deepEqual(finish(store.readTxn(counts)), model.txn(counts));
+    assert.deepEqual(finish(decodedTxn(store.readTxn(counts))), model.txn(counts));
     assert.equal(
       finish(store.hashByRevision(revision)).hash,
       naiveHash(model, revision),
@@ -328,7 +330,7 @@ function* collect(
   request: RangeRequest,
   batchRows: number,
 ): Steps<{ kvs: readonly KeyValue[]; count: number; more: boolean }> {
-  const steps = store.encodedRange(request, batchRows, 1000);
+  const steps = store.rangeBatches(request, { rows: batchRows, bytes: 1000 });
   const chunks: Uint8Array[] = [];
   let step = steps.next();
   for (;;) {

@@ -6,6 +6,7 @@ import type { LeaseId, RaftIndex, Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import type { CacheLimits } from "./overlay/layers.ts";
 import { MvccStore } from "./store.ts";
+import { decodedRange, decodedTxn } from "./testing/decode.ts";
 import { storeFixture } from "./testing/fixture.ts";
 import { PlainBackend } from "./testing/plain-backend.ts";
 import {
@@ -35,7 +36,7 @@ function setUp(leases: LeaseId[] = [], limits: CacheLimits = {}) {
     remove: (key: string, rangeEnd = "", options = {}) =>
       finish(store.applyDeleteRange(deleteRequest(key, rangeEnd, options), next(), term)),
     range: (key: string, rangeEnd = "", options: Partial<RangeRequest> = {}) =>
-      finish(store.range(rangeRequest(key, rangeEnd, options))),
+      finish(decodedRange(store, rangeRequest(key, rangeEnd, options))),
     flush: () => {
       const memtable = store.seal();
       if (memtable) {
@@ -282,7 +283,7 @@ describe("the overlay over the backend", () => {
     flush();
     const success = [ops.put("b", "2"), ops.range("a"), ops.range("b"), ops.range("none")];
     for (let i = 0; i < 10; i++) {
-      const { responses } = finish(store.applyTxn(txnRequest({ success }), next(), term));
+      const { responses } = finish(decodedTxn(store.applyTxn(txnRequest({ success }), next(), term)));
       const values = responses
         .flatMap((op) => (op.kind === "range" ? op.range.kvs : []))
         .map(({ value }) => text(value));
@@ -336,7 +337,7 @@ describe("compaction", () => {
     const { backend, store, put, next, flush } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`, "old");
     flush();
-    const steps = store.range(rangeRequest("k", "l"));
+    const steps = decodedRange(store, rangeRequest("k", "l"));
     steps.next();
     const startRevision = store.revision;
     for (let i = 0; i < 600; i++) put(`k${i}`, "new");
@@ -357,7 +358,7 @@ describe("compaction", () => {
     flush();
     put("k0");
     const [older, current] = [store.revision - 1, 0].map((revision) => {
-      const steps = store.range(rangeRequest("k", "l", { revision }));
+      const steps = decodedRange(store, rangeRequest("k", "l", { revision }));
       steps.next();
       return steps;
     });
@@ -384,7 +385,7 @@ describe("compaction", () => {
   it("is not the reason given to a read that a snapshot interrupts", () => {
     const { store, put } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`);
-    const steps = store.range(rangeRequest("k", "l"));
+    const steps = decodedRange(store, rangeRequest("k", "l"));
     steps.next();
     store.pins.close();
     assert.throws(() => finish(steps), { code: GrpcCode.unavailable });
@@ -400,7 +401,7 @@ describe("compaction", () => {
     for (let i = 0; i < 1100; i++) put("other");
     backend.writeNow(store.seal()!);
     const success = [ops.range("k", "l", { countOnly: true, revision }), ops.put("other")];
-    const steps = store.applyTxn(txnRequest({ success }), next(), term);
+    const steps = decodedTxn(store.applyTxn(txnRequest({ success }), next(), term));
     steps.next();
     store.dropSealed();
     void backend.compact(revision);

@@ -10,6 +10,7 @@ import { errors } from "../../codec/errors/table.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
+  EncodedRange,
   KeyValue,
   PutRequest,
   PutResponse,
@@ -31,19 +32,26 @@ import type { CacheLimits, ReadableBackend } from "./overlay/layers.ts";
 import { Layers } from "./overlay/layers.ts";
 import { keyBytesOf, toKeyValue } from "./overlay/memtable.ts";
 import { changesAfter } from "./read/changes.ts";
-import { type EncodedRangeBatches, encodedRange } from "./read/encoded-range.ts";
 import { type FindRequest, type FoundKeys, findKeys } from "./read/find-keys.ts";
 import { hashAll, hashByRevision } from "./read/hash.ts";
 import { KeyCount } from "./read/key-count.ts";
 import { leaseKeys } from "./read/lease-keys.ts";
 import { type Level, type LevelRequest, readLevel } from "./read/level.ts";
 import { metaRowAfter, readMeta } from "./read/meta.ts";
-import { type Meter, rangeRows, readRevision, toKeyValues } from "./read/range.ts";
+import {
+  type Batches,
+  type BatchOptions,
+  collectRange,
+  type Meter,
+  type RangeTotals,
+  readRange,
+  readRevision,
+} from "./read/range.ts";
 import { ReadPins } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
-import type { ChangeSlice, LeaseLookup, RangeResult, RevisionHash } from "./types.ts";
+import type { ChangeSlice, LeaseLookup, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
@@ -190,25 +198,17 @@ export class MvccStore {
    * Evaluates a complete Range. Safe against writes and compactions between its steps.
    * @throws EtcdError ErrCompacted or ErrFutureRev.
    */
-  *range(request: RangeRequest): Steps<RangeResult> {
-    const { rows, ...totals } = yield* this.#read(request.revision, (view) => rangeRows(view, request));
-    return { kvs: yield* toKeyValues(request, rows), ...totals };
+  range(request: RangeRequest): Steps<EncodedRange & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => collectRange(view, request));
   }
 
-  /**
-   * Yields the rows of a range in RangeResponse wire format, in batches of at most `rows` rows or about `bytes`
-   * bytes, or undefined for a pause. `meter` receives the size of rows that must be buffered. The rows of large
-   * ranges are cached (see `evictUnusedRows`).
-   */
-  encodedRange(
+  /** Like `range`, but yields the rows as they are read. The rows of large ranges are cached (see `evictUnusedRows`). */
+  rangeBatches(
     request: RangeRequest,
-    rows: number,
-    bytes: number,
-    meter?: Meter,
+    options: BatchOptions,
     isStreamed = false,
-  ): EncodedRangeBatches {
-    const start = (view: ReadView) => encodedRange(view, request, { rows, bytes }, meter, isStreamed);
-    return this.#read(request.revision, start, isStreamed);
+  ): Batches<RangeTotals & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => readRange(view, request, options), isStreamed);
   }
 
   /** The size of the row cache in bytes. */

@@ -1,6 +1,6 @@
 /** The types that the store exchanges with its callers. */
 
-import type { KeyValue, RangeResponse } from "../../codec/kv.ts";
+import type { KeyValue } from "../../codec/kv.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { BinaryKey, Version } from "../../storage/backend/backend.ts";
 import type { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -23,14 +23,6 @@ export interface StoreEvent {
    * Undefined for a put that creates its key. Looked up on first use.
    */
   readonly prevKv: KeyValue | undefined;
-}
-
-/**
- * A Range response with its header revision, which is the store's revision when the read started, not the
- * requested one.
- */
-export interface RangeResult extends RangeResponse {
-  readonly revision: Revision;
 }
 
 /** The result of HashKV. */

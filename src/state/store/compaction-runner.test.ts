@@ -67,7 +67,7 @@ describe("a physical compaction", () => {
     for (let i = 0; i < 200; i++) put(`key ${i}`, "old");
     flush();
     const start = (isStreamed: boolean) => {
-      const steps = store.encodedRange(rangeRequest("k", "l"), 1, 1000, undefined, isStreamed);
+      const steps = store.rangeBatches(rangeRequest("k", "l"), { rows: 1, bytes: 1000 }, isStreamed);
       steps.next();
       return steps;
     };

@@ -1,6 +1,7 @@
 /**
  * Restores random recovery points of a cluster under write load and compares them with what clients observed.
  */
+
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { decodeRangeRequest } from "../../../src/codec/range.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import { openStopped } from "../../../src/server/datadir/open-stopped.ts";
 import { MvccStore } from "../../../src/state/mvcc/store.ts";
+import { decodedRange } from "../../../src/state/mvcc/testing/decode.ts";
 import { mustExec } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
 import { type History, rowOf } from "./history.ts";
@@ -112,10 +114,12 @@ export async function keysOf(dir: string): Promise<Map<string, string>> {
     const zero = new Uint8Array(1);
     const all = decodeRangeRequest(encode("RangeRequest", { key: zero, range_end: zero }));
     return new Map(
-      finish(store.range(all)).kvs.map(({ key, value, createRevision, modRevision, version, lease }) => {
-        const row = { value, create_revision: createRevision, mod_revision: modRevision, version, lease };
-        return [Buffer.from(key).toString(), rowOf(row as never)];
-      }),
+      finish(decodedRange(store, all)).kvs.map(
+        ({ key, value, createRevision, modRevision, version, lease }) => {
+          const row = { value, create_revision: createRevision, mod_revision: modRevision, version, lease };
+          return [Buffer.from(key).toString(), rowOf(row as never)];
+        },
+      ),
     );
   } finally {
     await close();

@@ -85,7 +85,7 @@ export class NaiveEtcd {
     return this.#commit(() => this.#delete(request));
   }
 
-  txn(request: TxnRequest): TxnResponse {
+  txn(request: TxnRequest): TxnResponse<RangeResponse> {
     const before = this.stateAt(this.revision);
     const branches: boolean[] = [];
     const choose = (txn: TxnRequest): void => {
@@ -266,9 +266,9 @@ export class NaiveEtcd {
     }
   }
 
-  #runTxn(request: TxnRequest, branches: boolean[]): TxnResponse {
+  #runTxn(request: TxnRequest, branches: boolean[]): TxnResponse<RangeResponse> {
     const succeeded = branches.shift()!;
-    const responses: ResponseOp[] = [];
+    const responses: ResponseOp<RangeResponse>[] = [];
     for (const op of succeeded ? request.success : request.failure) {
       responses.push(
         op.kind === "txn" ? { kind: "txn", txn: this.#runTxn(op.txn, branches) } : this.#runOp(op),
@@ -277,7 +277,7 @@ export class NaiveEtcd {
     return { succeeded, responses, revision: 0 };
   }
 
-  #runOp(op: RequestOp): ResponseOp {
+  #runOp(op: RequestOp): ResponseOp<RangeResponse> {
     switch (op.kind) {
       case "range":
         return { kind: "range", range: this.#rangeAsOf(op.range, this.#now), revision: this.#now };

@@ -2,6 +2,7 @@
  * Checks the members' internal state: the leader of each term, the applied entries and the resulting stores.
  * Members that have applied the same entries must have the same state.
  */
+
 import { createHash } from "node:crypto";
 import type { Entry } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
@@ -10,6 +11,7 @@ import { finish } from "../../../src/lib/steps.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";
 import type { Ready } from "../../../src/raft/ready.ts";
 import { compareIds } from "../../../src/state/membership/member.ts";
+import { decodedRange } from "../../../src/state/mvcc/testing/decode.ts";
 import type { SimMember, SimServer } from "../world/sim-member.ts";
 import type { Truth } from "./truth.ts";
 import { Violation } from "./violation.ts";
@@ -126,7 +128,7 @@ export class MembersCheck {
     if (server === undefined) return;
     const { store } = server;
     const state = this.#truth.stateAt(store.revision);
-    const { kvs } = finish(store.range({ ...everything }));
+    const { kvs } = finish(decodedRange(store, { ...everything }));
     const found = kvs.map(
       (kv) => `${toBinaryKey(kv.key)}=${toBinaryKey(kv.value)}@${kv.modRevision}.${kv.version}`,
     );

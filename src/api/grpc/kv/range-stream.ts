@@ -13,6 +13,7 @@ import type { Revision } from "../../../lib/ids.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange } from "../../../state/auth/permission.ts";
 import { checkRangeStream } from "../../../state/mvcc/check/check-request.ts";
+import { isKeyOrdered } from "../../../state/mvcc/read/range.ts";
 import { runRead } from "../../../transport/admission/backpressure.ts";
 import { ReadReservation } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
@@ -56,13 +57,9 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
   const reservation = new ReadReservation(call.peer.sendBudget, request.key.length + request.rangeEnd.length);
-  const batches = server.store.encodedRange(
-    request,
-    batchRows,
-    batchBytes,
-    (bytes) => reservation.add(bytes),
-    true,
-  );
+  // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other reads.
+  const meter = isKeyOrdered(request) ? undefined : (bytes: number) => reservation.add(bytes);
+  const batches = server.store.rangeBatches(request, { rows: batchRows, bytes: batchBytes, meter }, true);
   /** Rows that are held back because they may belong to the final chunk. */
   let waiting: Uint8Array = noRows;
   /** Reads and sends until the stream applies backpressure. Returns true when the range is complete. */

@@ -15,7 +15,7 @@ import type { RangeSize } from "../../../server/metrics/read-times.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../../state/auth/permission.ts";
 import { checkRange } from "../../../state/mvcc/check/check-request.ts";
-import { hasRevisionFilters, isKeyOrdered } from "../../../state/mvcc/read/range.ts";
+import { defaultBatches, hasRevisionFilters, isKeyOrdered } from "../../../state/mvcc/read/range.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/grpc.ts";
@@ -26,11 +26,8 @@ import type { RpcServer } from "../rpc-server.ts";
 
 /** Return value of an aborted read. */
 const abortedResult = { count: 0, more: false, revision: 0 as Revision };
-/** Rows are read and encoded in batches of about this size. */
-const batchRows = 256;
-const batchBytes = 256 * 1024;
 /** For reads that are likely to be paused, because a paused read holds several batches. */
-const smallBatchBytes = 16 * 1024;
+const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
 /** A value of this size takes no more memory than the call that it completes. */
 const alwaysSentBytes = 1024;
 /** A request is kept for `rereadOf` after its memory has been released, so it must be small. */
@@ -122,7 +119,7 @@ class RangeCall {
       if (kv.value.length > sendBudget.smallReadBytes || sendBudget.callMustWait) return false;
     }
     const { readTimes } = this.#server;
-    if (kv && kv.value.length > batchBytes / 2 && kv.key.length <= rereadKeyBytesMax) {
+    if (kv && kv.value.length > defaultBatches.bytes / 2 && kv.key.length <= rereadKeyBytesMax) {
       readTimes.get(this.#request, this.#startMs, this.#readMs!, 1, this.#respondLarge(kv));
       return true;
     }
@@ -213,10 +210,8 @@ function* encodeRows(
   let rows = 0;
   let bytes = 0;
   let batches: Uint8Array[] | undefined = [];
-  const bytesPerBatch = reservation.budget?.isServerOverLimit === true ? smallBatchBytes : batchBytes;
-  const read = server.store.encodedRange(request, batchRows, bytesPerBatch, (added) =>
-    reservation.add(added),
-  );
+  const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
+  const read = server.store.rangeBatches(request, { ...sizes, meter: (added) => reservation.add(added) });
   try {
     for (;;) {
       const batch = read.next();
@@ -251,8 +246,7 @@ function rereadOf(
   return function* () {
     const pinned = request.revision > 0 ? request : { ...request, revision };
     yield head;
-    for (const batch of server.store.encodedRange(pinned, batchRows, smallBatchBytes, undefined, true))
-      yield batch?.bytes;
+    for (const batch of server.store.rangeBatches(pinned, smallBatches, true)) yield batch?.bytes;
     yield tail;
   };
 }

@@ -147,8 +147,9 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
     steps: (reservation) => readAllowed(server, request, caller, reservation),
     done: (response, reservation) => {
       server.readTimes.txn(request, startMs, response);
-      // The rows and their encoding briefly coexist in memory; only the rows count against the send budget.
-      const steps = encodeTxnResponseChunks(server.headerAt(response.revision), response);
+      const header = server.headerAt(response.revision);
+      if (isSmallTxnResponse(response)) return call.respond(encodeTxnResponse(header, response));
+      const steps = encodeTxnResponseChunks(header, response);
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;

@@ -1,49 +1,66 @@
-/** Consecutive rows, encoded as in a RangeResponse. */
+/** Consecutive rows, encoded as the `kvs` fields of a RangeResponse. */
 
-import { keyValueSize, writeKeyValueField } from "../../../codec/key-value.ts";
-import type { KeyValue } from "../../../codec/kv.ts";
-import { checkFilled, lengthFieldSize, varintSize } from "../../../codec/protowire-write.ts";
-import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { decodeKeyValue } from "../../../codec/key-value.ts";
+import { Reader } from "../../../codec/protowire-read.ts";
+import {
+  bigFieldSize,
+  bytesFieldSize,
+  checkFilled,
+  lengthFieldSize,
+  numberFieldSize,
+  writeBigField,
+  writeBytesField,
+  writeLength,
+  writeNumberField,
+} from "../../../codec/protowire-write.ts";
+import { toBinaryKey, writeBinaryKey } from "../../../lib/binary-key.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
-import type { BinaryKey } from "../../../storage/backend/backend.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
+import type { BinaryKey, Version } from "../../../storage/backend/backend.ts";
 
-/** The protobuf tag of the `kvs` field. */
-const kvsTag = 0x12;
-/** `offsets` has three entries per row: the start of the row, and the start and end of its key. */
-const offsetsPerRow = 3;
-
-/** A change to one row of a block. An undefined `kv` is a deletion. */
-export interface RowChange {
-  readonly key: BinaryKey;
-  readonly kv: KeyValue | undefined;
+export interface EncodedRows {
+  readonly rows: number;
+  /** Must not be modified. */
+  readonly bytes: Uint8Array;
 }
 
-export class RowBlock {
+export class RowBlock implements EncodedRows {
+  readonly rows: number;
   readonly bytes: Uint8Array;
-  readonly #offsets: Uint32Array;
+  /** The offset of each row. Most blocks are only sent, and never need them. */
+  #starts: Uint32Array | undefined;
 
-  private constructor(bytes: Uint8Array, offsets: Uint32Array) {
+  private constructor(rows: number, bytes: Uint8Array) {
+    this.rows = rows;
     this.bytes = bytes;
-    this.#offsets = offsets;
   }
 
-  static of(kvs: readonly KeyValue[]): RowBlock {
-    let size = 0;
-    for (const kv of kvs) size += lengthFieldSize(keyValueSize(kv));
-    const bytes = new Uint8Array(size);
-    const offsets = new Uint32Array(offsetsPerRow * kvs.length);
-    let at = 0;
-    for (let row = 0; row < kvs.length; row++) {
-      const kv = kvs[row]!;
-      writeOffsets(offsets, row, at, kv);
-      at = writeKeyValueField(bytes, at, kvsTag, kv);
+  /** Encodes live versions as mvccpb.KeyValue. */
+  static of(rows: readonly Version[], hasValues = true, hasLeases = true): RowBlock {
+    const sizes: number[] = [];
+    let total = 0;
+    for (let i = 0; i < rows.length; i++) {
+      const { key, createRevision, modRevision, version, value, lease } = rows[i]!;
+      let size = lengthFieldSize(key.length) + numberFieldSize(version);
+      size += numberFieldSize(createRevision) + numberFieldSize(modRevision);
+      if (hasValues) size += bytesFieldSize(value);
+      if (hasLeases) size += bigFieldSize(lease);
+      sizes.push(size);
+      total += lengthFieldSize(size);
     }
-    checkFilled(bytes, at);
-    return new RowBlock(bytes, offsets);
-  }
-
-  get rows(): number {
-    return this.#offsets.length / offsetsPerRow;
+    const bytes = new Uint8Array(total);
+    let at = 0;
+    for (let i = 0; i < rows.length; i++) {
+      const { key, createRevision, modRevision, version, value, lease } = rows[i]!;
+      at = writeLength(bytes, at, 0x12, sizes[i]!);
+      at = writeBinaryKey(bytes, writeLength(bytes, at, 0x0a, key.length), key);
+      at = writeNumberField(bytes, at, 0x10, createRevision);
+      at = writeNumberField(bytes, at, 0x18, modRevision);
+      at = writeNumberField(bytes, at, 0x20, version);
+      if (hasValues) at = writeBytesField(bytes, at, 0x2a, value);
+      if (hasLeases) at = writeBigField(bytes, at, 0x30, lease);
+    }
+    return new RowBlock(rows.length, checkFilled(bytes, at));
   }
 
   /** Returns the index of the first row whose key is >= `key`. */
@@ -56,61 +73,39 @@ export class RowBlock {
     return this.bytes.subarray(this.#startOf(fromRow), this.#startOf(toRow));
   }
 
+  /** Returns a copy of this block with `changes` applied: versions or tombstones of distinct keys, in key order. */
+  with(changes: readonly Version[]): RowBlock {
+    const parts: Uint8Array[] = [];
+    let { rows } = this;
+    let next = 0;
+    for (const change of changes) {
+      const row = this.rowAt(change.key);
+      parts.push(this.slice(next, row));
+      if (change.version !== 0) parts.push(RowBlock.of([change]).bytes);
+      next = row < this.rows && this.#keyOf(row) === change.key ? row + 1 : row;
+      rows += (change.version === 0 ? 0 : 1) - (next - row);
+    }
+    parts.push(this.slice(next, this.rows));
+    return new RowBlock(rows, concatBytes(parts));
+  }
+
   #keyOf(row: number): BinaryKey {
-    const offsets = this.#offsets;
-    return toBinaryKey(
-      this.bytes.subarray(offsets[offsetsPerRow * row + 1]!, offsets[offsetsPerRow * row + 2]!),
-    );
+    const reader = new Reader(this.bytes);
+    reader.at = this.#startOf(row) + 1;
+    return toBinaryKey(decodeKeyValue(reader.bytesField()).key);
   }
 
   #startOf(row: number): number {
-    return row === this.rows ? this.bytes.length : this.#offsets[offsetsPerRow * row]!;
-  }
-
-  /**
-   * Returns a copy of this block with `changes` applied. They must be sorted by key, with at most one per
-   * key.
-   */
-  with(changes: readonly RowChange[]): RowBlock {
-    const blocks: RowBlock[] = [];
-    let next = 0;
-    for (const { key, kv } of changes) {
-      const row = this.rowAt(key);
-      if (row > next) blocks.push(this.#subBlock(next, row));
-      if (kv !== undefined) blocks.push(RowBlock.of([kv]));
-      next = row < this.rows && this.#keyOf(row) === key ? row + 1 : row;
+    if (row === this.rows) return this.bytes.length;
+    if (row === 0) return 0;
+    if (this.#starts === undefined) {
+      this.#starts = new Uint32Array(this.rows);
+      const reader = new Reader(this.bytes);
+      for (let i = 0; i < this.rows; i++) {
+        this.#starts[i] = reader.at;
+        reader.skip(reader.tag());
+      }
     }
-    if (next < this.rows) blocks.push(this.#subBlock(next, this.rows));
-    return RowBlock.#join(blocks);
+    return this.#starts[row]!;
   }
-
-  #subBlock(fromRow: number, toRow: number): RowBlock {
-    const start = this.#startOf(fromRow);
-    const offsets = this.#offsets
-      .slice(offsetsPerRow * fromRow, offsetsPerRow * toRow)
-      .map((offset) => offset - start);
-    return new RowBlock(this.slice(fromRow, toRow), offsets);
-  }
-
-  static #join(blocks: readonly RowBlock[]): RowBlock {
-    const bytes = new Uint8Array(blocks.reduce((sum, block) => sum + block.bytes.length, 0));
-    const offsets = new Uint32Array(blocks.reduce((sum, block) => sum + block.#offsets.length, 0));
-    let at = 0;
-    let next = 0;
-    for (const block of blocks) {
-      bytes.set(block.bytes, at);
-      for (const offset of block.#offsets) offsets[next++] = at + offset;
-      at += block.bytes.length;
-    }
-    return new RowBlock(bytes, offsets);
-  }
-}
-
-function writeOffsets(offsets: Uint32Array, row: number, start: number, kv: KeyValue): void {
-  const size = keyValueSize(kv);
-  // Skip the tag and length of the row, then the tag and length of its first field, the key.
-  const keyStart = start + 1 + varintSize(size) + 1 + varintSize(kv.key.length);
-  offsets[offsetsPerRow * row] = start;
-  offsets[offsetsPerRow * row + 1] = keyStart;
-  offsets[offsetsPerRow * row + 2] = keyStart + kv.key.length;
 }

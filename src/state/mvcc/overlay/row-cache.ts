@@ -7,22 +7,22 @@
  * valid for every revision from there on, so it can also serve a read that started a few revisions ago.
  */
 
-import type { KeyValue } from "../../../codec/kv.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
-import type { BinaryKey, KeySpan } from "../../../storage/backend/backend.ts";
-import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./memtable.ts";
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { versionOverheadBytes } from "./memtable.ts";
 import type { RowBlock } from "./row-block.ts";
 
 /** Memory used by a block in addition to its rows: objects, and the first and last key. */
 const blockOverheadBytes = 600;
-const rowOverheadBytes = 12;
+const rowOverheadBytes = 4;
 /** Maximum number of blocks, which bounds the duration of a pass over all of them. */
 const blocksMax = 16_384;
 /**
  * A block with more pending changes than this is evicted, because it is written more often than it is read.
  */
 const changesMax = 64;
+const grownBytesMax = 256 * 1024;
 /** The number of recent changes kept to check whether rows that were just read are still current. */
 const recentMax = 4096;
 /**
@@ -38,10 +38,10 @@ interface Entry {
   block: RowBlock;
   /** The revision of the block's last change, pending or applied. */
   changed: Revision;
-  /**
-   * Pending changes: the latest row of each key that is stale in the block, or undefined for a deleted key.
-   */
-  changes: Map<BinaryKey, KeyValue | undefined>;
+  /** Pending changes: the latest version of each key that is stale in the block. */
+  changes: Map<BinaryKey, Version>;
+  /** A block that grows beyond this is evicted, so that the next read divides it. Each change copies its block. */
+  readonly bytesMax: number;
   bytes: number;
   /** The block was read since the last eviction pass. */
   used: boolean;
@@ -51,6 +51,8 @@ interface Entry {
 export interface CachedRows {
   /** All rows of a span that contains the key. Undefined on a miss. */
   readonly block: RowBlock | undefined;
+  /** The start of that span. */
+  readonly from?: BinaryKey;
   /** The end of that span or, on a miss, of the span to read. Undefined means the end of the key space. */
   readonly to: BinaryKey | undefined;
 }
@@ -89,7 +91,7 @@ export class RowCache {
   }
 
   /** Records a put or delete, which may still be uncommitted. */
-  recordChange(version: OverlayVersion): void {
+  recordChange(version: Version): void {
     if (this.#isIdle) return;
     const { key, modRevision } = version;
     this.#recentKeys.push(key);
@@ -99,11 +101,11 @@ export class RowCache {
     if (entry === undefined) return;
     const { changes } = entry;
     // Do not keep the version itself: it would retain all older versions of its key.
-    const kv = version.version === 0 ? undefined : toKeyValue(version, version.keyBytes);
-    const bytes = changes.has(key) ? -sizeOf(changes.get(key)) : key.length + versionOverheadBytes;
-    changes.set(key, kv);
+    const { sub, createRevision, lease, value } = version;
+    const freedBytes = changes.get(key)?.value.length ?? -(key.length + versionOverheadBytes);
+    changes.set(key, { key, modRevision, sub, createRevision, version: version.version, lease, value });
     entry.changed = modRevision;
-    this.#resize(entry, entry.bytes + bytes + sizeOf(kv));
+    this.#resize(entry, entry.bytes + value.length - freedBytes);
     if (changes.size > changesMax || this.#bytes > this.#limitBytes) this.#remove(entry);
   }
 
@@ -114,7 +116,7 @@ export class RowCache {
     if (entry.changed > revision) return { block: undefined, to: entry.to };
     if (entry.changes.size > 0) this.#applyChanges(entry);
     entry.used = true;
-    return { block: entry.block, to: entry.to };
+    return { block: entry.block, from: entry.from, to: entry.to };
   }
 
   /**
@@ -125,7 +127,17 @@ export class RowCache {
     const bytes = bytesOf(block);
     if (this.#isIdle || bytes > this.#limitBytes / 8 || this.#overlaps({ from, to })) return;
     if (this.#hasChanged({ from, to }, revision) || !this.#makeSpace(bytes)) return;
-    const entry: Entry = { from, to, block, changed: revision, changes: new Map(), bytes: 0, used: false };
+    const bytesMax = bytes + grownBytesMax;
+    const entry: Entry = {
+      from,
+      to,
+      block,
+      changed: revision,
+      changes: new Map(),
+      bytesMax,
+      bytes: 0,
+      used: false,
+    };
     this.#entries.set(from, entry);
     this.#queue.add(entry);
     this.#resize(entry, bytes);
@@ -154,10 +166,10 @@ export class RowCache {
   }
 
   #applyChanges(entry: Entry): void {
-    const changes = [...entry.changes].sort(([a], [b]) => (a < b ? -1 : 1));
+    entry.block = entry.block.with([...entry.changes.values()].sort((a, b) => (a.key < b.key ? -1 : 1)));
     entry.changes = new Map();
-    entry.block = entry.block.with(changes.map(([key, kv]) => ({ key, kv })));
     this.#resize(entry, bytesOf(entry.block));
+    if (entry.bytes > entry.bytesMax) this.#remove(entry);
   }
 
   /** Whether another read has already cached part of the span. */
@@ -212,8 +224,6 @@ export class RowCache {
     entry.bytes = bytes;
   }
 }
-
-const sizeOf = (kv: KeyValue | undefined): number => kv?.value.length ?? 0;
 
 const bytesOf = (block: RowBlock): number =>
   block.bytes.length + block.rows * rowOverheadBytes + blockOverheadBytes;

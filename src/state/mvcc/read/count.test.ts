@@ -8,6 +8,7 @@ import { finish, type Steps } from "../../../lib/steps.ts";
 import type { KeySpan, SealedMemtable } from "../../../storage/backend/backend.ts";
 import { LiveCounts } from "../overlay/live-counts.ts";
 import { MvccStore } from "../store.ts";
+import { decodedRange } from "../testing/decode.ts";
 import { PlainBackend } from "../testing/plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, txnRequest } from "../testing/requests.ts";
 
@@ -182,7 +183,9 @@ describe("a paginated list at a past revision", () => {
         flush();
         for (const list of lists.filter(({ left }) => left > 0)) {
           const { revision, from, to } = list;
-          const { kvs, count } = finish(store.range(rangeRequest(from, to, { revision, limit, sortOrder })));
+          const { kvs, count } = finish(
+            decodedRange(store, rangeRequest(from, to, { revision, limit, sortOrder })),
+          );
           assert.equal(count, list.left);
           list.left -= kvs.length;
           const last = toBinaryKey(kvs.at(-1)!.key);

@@ -17,20 +17,27 @@ const backendReadBytes = 512 * 1024;
 const backendVisits = 2048;
 const readsPerStep = 2;
 const longKeyBytes = 64 * 1024;
+/** Approximate size of a row in addition to its key and value. */
+export const rowOverheadBytes = 32;
 
 export interface MergedScanOptions {
   readonly descending?: boolean;
   /** Values are not needed. Overlay rows include theirs regardless. */
   readonly keysOnly?: boolean;
   /** The number of rows that the caller expects to need, if known. */
-  readonly expectedRows?: number;
+  readonly expectedRows?: number | undefined;
+  /** Rows that it rejects are skipped. */
+  readonly filter?: ((row: Version) => boolean) | undefined;
   /** The size of the caller's batches. A paused scan holds what it has read, so small batches make it read less ahead. */
-  readonly batchBytes?: number;
+  readonly bytes?: number;
 }
 
 export class MergedScan {
   /** No rows are left. */
   done = false;
+  /** The number of rows so far, including those that the filter rejected. */
+  liveKeys = 0;
+  readonly #filter: MergedScanOptions["filter"];
   readonly #view: ReadView;
   readonly #descending: boolean;
   readonly #keysOnly: boolean;
@@ -45,44 +52,53 @@ export class MergedScan {
 
   constructor(view: ReadView, span: KeySpan, options: MergedScanOptions = {}) {
     this.#view = view;
+    this.#filter = options.filter;
     this.#descending = options.descending ?? false;
     this.#keysOnly = options.keysOnly ?? false;
     this.#readRows = Math.max(1, Math.min(options.expectedRows ?? keysPerStep, keysPerStep));
-    this.#readBytes = Math.min(2 * (options.batchBytes ?? backendReadBytes), backendReadBytes);
+    this.#readBytes = Math.min(options.bytes ?? backendReadBytes, backendReadBytes);
     this.#rest = span;
   }
 
   /**
-   * Appends rows to `into` until it holds `maxRows`, the span is exhausted, or one step's worth of keys has
-   * been examined.
+   * Appends rows to `into` until it holds `maxRows`, they add up to `bytesMax`, the span is exhausted, or one step's
+   * worth of keys has been examined. Returns the approximate size of those rows in bytes.
    */
-  fill(into: Version[], maxRows: number): void {
-    if (!this.#view.prepareIndexes()) return;
+  fill(into: Version[], maxRows: number, bytesMax = Number.POSITIVE_INFINITY): number {
+    if (!this.#view.prepareIndexes()) return 0;
+    const { touchesOverlay } = this.#view;
     let reads = 0;
-    for (let scanned = 0; scanned < keysPerStep && into.length < maxRows; scanned++) {
-      const row = this.#rows[this.#nextRow];
+    let bytes = 0;
+    for (let scanned = 0; scanned < keysPerStep && into.length < maxRows && bytes < bytesMax; ) {
+      let row = this.#nextRow < this.#rows.length ? this.#rows[this.#nextRow] : undefined;
       if (row === undefined && this.#rest !== undefined) {
-        if (reads++ === readsPerStep) return;
+        if (reads++ === readsPerStep) break;
         this.#readBackend(this.#rest);
         // A seek among very long keys reads several of them in full, which uses up the step.
         if ((this.#rows.at(-1)?.key.length ?? 0) > longKeyBytes) reads = readsPerStep;
         continue;
       }
-      const key = this.#nearest(row?.key);
+      scanned++;
+      const key = touchesOverlay ? this.#nearest(row?.key) : row?.key;
       if (key === undefined) {
         this.done = true;
-        return;
+        break;
       }
-      const version = this.#visit(key, row !== undefined && row.key === key ? row : undefined);
-      if (version !== undefined && version.version !== 0) into.push(version);
+      if (row?.key === key) this.#nextRow++;
+      else row = undefined;
+      const version = touchesOverlay ? (this.#takeOverlay(key) ?? row) : row;
+      if (version === undefined || version.version === 0) continue;
+      this.liveKeys++;
+      if (this.#filter?.(version) === false) continue;
+      into.push(version);
+      bytes += key.length + (this.#keysOnly ? 0 : version.value.length) + rowOverheadBytes;
     }
+    return bytes;
   }
 
-  /** Advances past `key`, and returns its visible version. `row` is the key's backend row, if it has one. */
-  #visit(key: BinaryKey, row: Version | undefined): Version | undefined {
-    if (row !== undefined) this.#nextRow++;
+  /** Advances the memtables' cursors past `key`, and returns its visible version in the overlay, if any. */
+  #takeOverlay(key: BinaryKey): Version | undefined {
     const view = this.#view;
-    if (!view.touchesOverlay) return row;
     const inActive = this.#active?.take(key);
     const inSealed = this.#sealed?.take(key);
     // The cursors omit deleted keys, but their tombstones still hide the layers below.
@@ -91,7 +107,7 @@ export class MergedScan {
       (inSealed ?? view.sealed?.chainIfDeleted(key))?.at(view.revision);
     // More rows are needed than the caller expects, and a deleted row is usually one of many.
     if (version?.version === 0) this.#readRows = Math.min(this.#readRows + 4, keysPerStep);
-    return version ?? row;
+    return version;
   }
 
   /** Returns the first, in scan order, of the three layers' next keys. */

@@ -4,6 +4,7 @@ import type { KeyValue, RangeRequest } from "../../../codec/kv.ts";
 import { SortOrder, SortTarget } from "../../../codec/kv.ts";
 import { fromBinary } from "../../../codec/messages.ts";
 import { finish } from "../../../lib/steps.ts";
+import { decodedRange } from "../testing/decode.ts";
 import { keysOf, storeFixture } from "../testing/fixture.ts";
 import { leaseId, rangeRequest, text } from "../testing/requests.ts";
 
@@ -140,7 +141,7 @@ describe("many rows", () => {
       { sortOrder: SortOrder.descend, sortTarget: SortTarget.value },
     ];
     for (const option of options) {
-      const steps = store.range(rangeRequest("k", "l", option));
+      const steps = decodedRange(store, rangeRequest("k", "l", option));
       let pauses = 0;
       let step = steps.next();
       for (; !step.done; step = steps.next()) pauses++;
@@ -154,11 +155,10 @@ describe("many rows", () => {
 
   it("are batched within the row limit", () => {
     const { store } = many();
-    const batches = store.encodedRange(
-      rangeRequest("k", "l", { limit: 1001, keysOnly: true }),
-      100,
-      1_000_000,
-    );
+    const batches = store.rangeBatches(rangeRequest("k", "l", { limit: 1001, keysOnly: true }), {
+      rows: 100,
+      bytes: 1_000_000,
+    });
     const sizes: number[] = [];
     let step = batches.next();
     let expected = 0;
@@ -174,7 +174,10 @@ describe("many rows", () => {
 
   it("are batched within the byte limit", () => {
     const { store } = many();
-    const batches = store.encodedRange(rangeRequest("k", "l", { sortOrder: SortOrder.descend }), 1000, 500);
+    const batches = store.rangeBatches(rangeRequest("k", "l", { sortOrder: SortOrder.descend }), {
+      rows: 1000,
+      bytes: 500,
+    });
     let rows = 0;
     for (const batch of batches) {
       rows += batch?.rows ?? 0;
@@ -187,7 +190,7 @@ describe("many rows", () => {
     const { backend, store, flush } = many();
     flush();
     backend.reads.scan = 0;
-    finish(store.range(rangeRequest("k", "l", { limit: 2 })));
+    finish(decodedRange(store, rangeRequest("k", "l", { limit: 2 })));
     assert.equal(backend.reads.scan, 1);
     assert.equal(backend.reads.count, 5, "5,000 keys, 1,024 at a time");
   });

@@ -1,33 +1,43 @@
 /**
- * Evaluates a Range with all its options against one view. The stages run in etcd's order: read the span at
- * the revision, filter, sort, limit. `count` is the number of keys in the span, regardless of filters and
- * limit.
+ * The reader of Range, RangeStream and the ranges in a Txn. It evaluates a request against one view, and yields the rows
+ * in wire format. The stages run in etcd's order: read the span at the revision, filter, sort, limit. `count` is the
+ * number of keys in the span, regardless of filters and limit.
  */
 
 import { errors } from "../../../codec/errors/table.ts";
-import { type KeyValue, type RangeRequest, SortOrder, SortTarget } from "../../../codec/kv.ts";
+import { type EncodedRange, type RangeRequest, SortOrder, SortTarget } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { compareBytes, noBytes } from "../../../lib/bytes.ts";
-import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
+import { compareBytes } from "../../../lib/bytes.ts";
+import type { Revision } from "../../../lib/ids.ts";
 import { type Compare, itemsPerStepMax, sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { KeySpan, Version } from "../../../storage/backend/backend.ts";
-import { keyBytesOf } from "../overlay/memtable.ts";
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { type EncodedRows, RowBlock } from "../overlay/row-block.ts";
 import { countLive } from "./count.ts";
-import { MergedScan } from "./merged-scan.ts";
+import { MergedScan, rowOverheadBytes } from "./merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
 /** Receives the size in bytes of rows as they are read and retained. A negative size releases rows. */
 export type Meter = (bytes: number) => void;
 
-/** Approximate memory used by a row in addition to its key and value. */
-const rowOverheadBytes = 32;
-
-export interface RangeRows {
-  readonly rows: readonly Version[];
-  readonly count: number;
-  readonly more: boolean;
+export interface BatchOptions {
+  /** A batch ends with the row that reaches one of these limits. */
+  readonly rows: number;
+  readonly bytes: number;
+  /** Counts rows from the time they are read until they are encoded. */
+  readonly meter?: Meter | undefined;
 }
+
+export const defaultBatches: BatchOptions = { rows: 256, bytes: 256 * 1024 };
+
+export type RangeTotals = Pick<EncodedRange, "count" | "more">;
+
+/** Yields a batch that is not empty, or undefined for a pause. */
+export type Batches<T> = Generator<EncodedRows | undefined, T, undefined>;
+
+/** A block is worth caching from either of these sizes. */
+const cachedRowsMin = 32;
+const cachedBytesMin = 64 * 1024;
 
 /**
  * Resolves the requested revision; 0 or less means `current`.
@@ -38,10 +48,6 @@ export function readRevision(requested: number, current: Revision, compacted: Re
   const revision = (requested <= 0 ? current : requested) as Revision;
   if (revision < compacted) throw errors.compacted();
   return revision;
-}
-
-export function isSingleKey(request: RangeRequest): boolean {
-  return request.rangeEnd.length === 0;
 }
 
 export function hasRevisionFilters(request: RangeRequest): boolean {
@@ -58,96 +64,190 @@ export function isKeyOrdered(request: RangeRequest): boolean {
   return request.sortTarget === SortTarget.key;
 }
 
-export function passesFilters(request: RangeRequest, row: Version): boolean {
+function passesFilters(request: RangeRequest, row: Version): boolean {
   if (request.maxModRevision !== 0 && row.modRevision > request.maxModRevision) return false;
   if (request.minModRevision !== 0 && row.modRevision < request.minModRevision) return false;
   if (request.maxCreateRevision !== 0 && row.createRevision > request.maxCreateRevision) return false;
   return request.minCreateRevision === 0 || row.createRevision >= request.minCreateRevision;
 }
 
-/**
- * Converts a row to the KeyValue that the client receives. etcd 3.7 serves keys_only from its index, which
- * has no leases, so the lease is omitted. The exception is a sort by value, for which etcd reads the rows.
- */
-export function toRangeKeyValue(request: RangeRequest, row: Version): KeyValue {
-  const key = keyBytesOf(row);
-  const { keysOnly } = request;
-  const lease: LeaseId = keysOnly && request.sortTarget !== SortTarget.value ? noLease : row.lease;
-  return {
-    key,
-    createRevision: row.createRevision,
-    modRevision: row.modRevision,
-    version: row.version,
-    value: keysOnly ? noBytes : row.value,
-    lease,
-  };
-}
+const filterOf = (request: RangeRequest) =>
+  hasRevisionFilters(request) ? (row: Version) => passesFilters(request, row) : undefined;
 
-/** Converts all rows, in steps. */
-export function* toKeyValues(request: RangeRequest, rows: readonly Version[]): Steps<KeyValue[]> {
-  const kvs: KeyValue[] = [];
-  for (const row of rows) {
-    kvs.push(toRangeKeyValue(request, row));
-    if (kvs.length % 1024 === 0) yield;
-  }
-  return kvs;
-}
+const limitOf = ({ limit }: RangeRequest): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
 
 export function spanOfRequest(request: RangeRequest): KeySpan {
   return spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
 }
 
-/** The memory that a row takes in a response that is held as objects: its key, its value, and 256 bytes of overhead. */
-export function heldBytesOf(request: RangeRequest, { key, value }: Pick<Version, "key" | "value">): number {
-  return key.length + (request.keysOnly ? 0 : value.length) + 256;
+/**
+ * etcd 3.7 serves keys_only from its index, which has no leases, so the lease is omitted. The exception is a sort by
+ * value, for which etcd reads the rows.
+ */
+function encode({ keysOnly, sortTarget }: RangeRequest, rows: readonly Version[]): RowBlock {
+  return RowBlock.of(rows, !keysOnly, !keysOnly || sortTarget === SortTarget.value);
+}
+
+/** Reads a range at `view`, whose revision was chosen with `readRevision`. */
+export function readRange(
+  view: ReadView,
+  request: RangeRequest,
+  options: BatchOptions,
+): Batches<RangeTotals> {
+  if (request.rangeEnd.length === 0) return oneKey(view, request);
+  const span = spanOfRequest(request);
+  if (request.countOnly || isEmpty(span)) return countOnly(view, span);
+  return (isKeyOrdered(request) ? inKeyOrder : inOtherOrder)(view, request, span, options);
 }
 
 /**
- * Returns the rows and totals of a request at `view`, whose revision was chosen with `readRevision`. A read
- * in key order stops early once its rows, as measured by `heldBytesOf`, exceed `bytesMax`; the caller must
- * check for that.
+ * Reads a complete range, and reports its size to `meter`. If the rows exceed `bytesMax`, it omits the batch that does
+ * and all later ones, and sets `isTruncated`.
  */
-export function* rangeRows(
+export function* collectRange(
   view: ReadView,
   request: RangeRequest,
   meter?: Meter,
   bytesMax = Number.POSITIVE_INFINITY,
-): Steps<RangeRows> {
-  if (isSingleKey(request)) return oneKey(view, request);
-  const span = spanOfRequest(request);
-  if (request.countOnly) return { rows: [], count: yield* countLive(view, span), more: false };
-  if (isEmpty(span)) return { rows: [], count: 0, more: false };
-  if (isKeyOrdered(request)) return yield* inKeyOrder(view, request, span, meter, bytesMax);
-  return yield* inOtherOrder(view, request, span, meter);
+): Steps<EncodedRange & { readonly isTruncated?: true }> {
+  const read = readRange(view, request, { ...defaultBatches, meter });
+  const batches: Uint8Array[] = [];
+  let rows = 0;
+  let bytes = 0;
+  for (;;) {
+    const { done, value } = read.next();
+    if (done) return { batches, rows, bytes, count: value.count, more: value.more };
+    if (value !== undefined) {
+      if (bytes + value.bytes.length > bytesMax) break;
+      batches.push(value.bytes);
+      rows += value.rows;
+      bytes += value.bytes.length;
+      meter?.(value.bytes.length);
+    }
+    if (value === undefined || value.bytes.length > cachedBytesMin) yield;
+  }
+  const { count } = yield* collectRange(view, { ...request, countOnly: true });
+  return { batches, rows, bytes, count, more: true, isTruncated: true };
 }
 
-/** Like `rangeRows` for a single key, which needs no steps. */
-export function oneKey(view: ReadView, request: RangeRequest): RangeRows {
+function* oneKey(view: ReadView, request: RangeRequest): Batches<RangeTotals> {
   const key = toBinaryKey(request.key);
   const version = request.keysOnly || request.countOnly ? view.keyAt(key) : view.versionAt(key);
-  if (version === undefined || version.version === 0) return { rows: [], count: 0, more: false };
-  const wanted = !request.countOnly && passesFilters(request, version);
-  return { rows: wanted ? [version] : [], count: 1, more: false };
+  if (version === undefined || version.version === 0) return { count: 0, more: false };
+  if (!request.countOnly && passesFilters(request, version)) yield encode(request, [version]);
+  return { count: 1, more: false };
 }
 
-/** Reads up to one row beyond the limit to determine `more`. */
+function* countOnly(view: ReadView, span: KeySpan): Batches<RangeTotals> {
+  return { count: yield* countLive(view, span), more: false };
+}
+
 function* inKeyOrder(
   view: ReadView,
   request: RangeRequest,
   span: KeySpan,
-  meter: Meter | undefined,
-  bytesMax: number,
-): Steps<RangeRows> {
-  const wanted = request.limit > 0 ? request.limit + 1 : Number.POSITIVE_INFINITY;
-  const collector = new Collector(view, span, request, {
-    descending: request.sortOrder === SortOrder.descend,
-    keysOnly: request.keysOnly,
-    meter,
-    ...expectedRows(request),
-  });
-  yield* collector.collect(wanted, bytesMax);
-  const count = yield* collector.countAll();
-  return applyLimit(request, collector.rows, count);
+  options: BatchOptions,
+): Batches<RangeTotals> {
+  const limit = limitOf(request);
+  const filter = filterOf(request);
+  const descending = request.sortOrder === SortOrder.descend;
+  const { keysOnly } = request;
+  let rows: number;
+  if (filter === undefined && !descending && !keysOnly)
+    rows = yield* throughCache(view, request, span, options);
+  else {
+    const expectedRows = filter === undefined ? limit : undefined;
+    const scan = new MergedScan(view, span, { descending, keysOnly, filter, expectedRows, ...options });
+    rows = yield* scanRows(scan, limit, options, (found) => encode(request, found));
+    if (filter !== undefined) {
+      const more = (yield* gather(scan, 1)).length > 0;
+      return { count: scan.done ? scan.liveKeys : yield* countLive(view, span), more };
+    }
+  }
+  // Unlike the point where the scan stopped, the bounds of the span recur, so this count is cached.
+  const count = rows < limit ? rows : yield* countLive(view, span);
+  return { count, more: count > rows };
+}
+
+/** Returns cached rows without copying them, and reads and caches the others. Returns the number of rows. */
+function* throughCache(
+  view: ReadView,
+  request: RangeRequest,
+  span: KeySpan,
+  options: BatchOptions,
+): Batches<number> {
+  const { rows: cache, writeRevision } = view.layers;
+  const limit = limitOf(request);
+  let rows = 0;
+  cache.startTracking(writeRevision);
+  for (let { from } = span; rows < limit; ) {
+    const found = cache.find(from, view.revision);
+    const isLast = found.to === undefined || (span.to !== undefined && span.to <= found.to);
+    const to = isLast ? span.to : found.to;
+    if (found.block === undefined) {
+      const scan = new MergedScan(view, { from, to }, { expectedRows: limit - rows, ...options });
+      let scanned = 0;
+      rows += yield* scanRows(scan, limit - rows, options, (versions) => {
+        const block = encode(request, versions);
+        const end: BinaryKey | undefined = scan.done ? to : `${versions.at(-1)!.key}\0`;
+        const isLarge =
+          block.rows >= Math.min(cachedRowsMin, options.rows) || block.bytes.length >= cachedBytesMin;
+        // Also cache a short block if it fills a gap before cached rows, or if it completes a long range.
+        if (isLarge || (scan.done && (!isLast || scanned > 0)))
+          cache.add({ from, to: end }, block, view.revision);
+        scanned += block.rows;
+        from = end!;
+        return block;
+      });
+    } else {
+      const { block } = found;
+      const first = from === found.from ? 0 : block.rowAt(from);
+      const end = Math.min(to === found.to ? block.rows : block.rowAt(to!), first + limit - rows);
+      if (end > first) yield { rows: end - first, bytes: block.slice(first, end) };
+      rows += end - first;
+    }
+    if (isLast) break;
+    from = to!;
+  }
+  return rows;
+}
+
+/** Yields up to `rowsMax` rows of a scan, and returns their number. The last batch that `encodeBatch` gets may be empty. */
+function* scanRows(
+  scan: MergedScan,
+  rowsMax: number,
+  { rows: batchRows, bytes: batchBytes, meter }: BatchOptions,
+  encodeBatch: (found: readonly Version[]) => EncodedRows,
+): Batches<number> {
+  let rows = 0;
+  while (!scan.done && rows < rowsMax) {
+    const found: Version[] = [];
+    const wanted = Math.min(rowsMax - rows, batchRows);
+    let bytes = 0;
+    do {
+      const added = scan.fill(found, wanted, batchBytes - bytes);
+      meter?.(added);
+      bytes += added;
+      // Also before encoding, so that a caller that stops here does not pay for it.
+      yield;
+    } while (!scan.done && found.length < wanted && bytes < batchBytes);
+    const batch = encodeBatch(found);
+    meter?.(-bytes);
+    rows += batch.rows;
+    if (batch.rows > 0) yield batch;
+  }
+  return rows;
+}
+
+/** Returns up to `rowsMax` rows of a scan. */
+function* gather(scan: MergedScan, rowsMax: number, meter?: Meter): Steps<Version[]> {
+  const rows: Version[] = [];
+  for (;;) {
+    const bytes = scan.fill(rows, rowsMax);
+    meter?.(bytes);
+    if (scan.done || rows.length === rowsMax) return rows;
+    yield;
+  }
 }
 
 /**
@@ -158,121 +258,38 @@ function* inOtherOrder(
   view: ReadView,
   request: RangeRequest,
   span: KeySpan,
-  meter: Meter | undefined,
-): Steps<RangeRows> {
-  const limitBeforeSort =
-    request.sortOrder === SortOrder.none && request.limit > 0 && !hasRevisionFilters(request);
+  options: BatchOptions,
+): Batches<RangeTotals> {
+  const limit = limitOf(request);
+  const filter = filterOf(request);
+  const isLimitFirst = request.sortOrder === SortOrder.none && filter === undefined;
+  const expectedRows = isLimitFirst ? limit + 1 : Number.POSITIVE_INFINITY;
   const byValue = request.sortTarget === SortTarget.value;
   // With a limit, most rows are dropped after the sort, so values are read only for the rows that remain.
-  const defersValues = request.limit > 0 && !request.keysOnly && !byValue && !limitBeforeSort;
-  const collector = new Collector(view, span, request, {
-    descending: false,
-    keysOnly: defersValues || (request.keysOnly && !byValue),
-    meter,
-    ...(limitBeforeSort ? expectedRows(request) : {}),
-  });
-  yield* collector.collect(limitBeforeSort ? request.limit + 1 : Number.POSITIVE_INFINITY);
-  const count = yield* collector.countAll();
+  const defersValues = request.limit > 0 && !request.keysOnly && !byValue && !isLimitFirst;
+  const keysOnly = defersValues || (request.keysOnly && !byValue);
+  const scan = new MergedScan(view, span, { keysOnly, filter, expectedRows });
+  const found = yield* gather(scan, expectedRows, options.meter);
+  const count = scan.done ? scan.liveKeys : yield* countLive(view, span);
   const order = rowOrder(request.sortTarget, request.sortOrder === SortOrder.descend);
-  const rowsPerStep = byValue ? rowsPerValueSortStep(collector.rows) : itemsPerStepMax;
-  const result = applyLimit(request, yield* sortInSteps(collector.rows, order, rowsPerStep), count);
-  if (!defersValues) return result;
-  const rows: Version[] = [];
-  for (const row of result.rows) {
-    const withValue = view.versionAt(row.key) ?? row;
-    meter?.(withValue.value.length);
-    rows.push(withValue);
-    if (rows.length % 64 === 0) yield;
+  const sorted = yield* sortInSteps(found, order, byValue ? rowsPerValueSortStep(found) : itemsPerStepMax);
+  const rows = Math.min(sorted.length, limit);
+  for (let at = 0; at < rows; ) {
+    const batch: Version[] = [];
+    for (let bytes = 0; at < rows && batch.length < options.rows && bytes < options.bytes; at++) {
+      const row = defersValues ? view.versionAt(sorted[at]!.key)! : sorted[at]!;
+      bytes += row.key.length + (request.keysOnly ? 0 : row.value.length) + rowOverheadBytes;
+      if (batch.push(row) % 64 === 0) yield;
+    }
+    yield encode(request, batch);
   }
-  return { ...result, rows };
+  return { count, more: sorted.length > limit };
 }
 
 /** A comparison may read both values to their ends, so a step sorts about 4 MiB of them. */
 function rowsPerValueSortStep(rows: readonly Version[]): number {
   const longest = rows.reduce((bytes, { value }) => Math.max(bytes, value.length), 1);
   return Math.min(itemsPerStepMax, Math.ceil((4 * 1024 * 1024) / longest));
-}
-
-function applyLimit(request: RangeRequest, rows: Version[], count: number): RangeRows {
-  const more = request.limit > 0 && rows.length > request.limit;
-  if (more) rows.length = request.limit;
-  return { rows, count, more };
-}
-
-/** Returns the number of rows that a read in key order will need, if known. */
-export function expectedRows(request: RangeRequest): { readonly expectedRows?: number } {
-  return request.limit > 0 && !hasRevisionFilters(request) ? { expectedRows: request.limit + 1 } : {};
-}
-
-/** Returns the approximate memory used by `rows`, in bytes. */
-export function sizeOfRows(rows: readonly Version[]): number {
-  let bytes = 0;
-  for (const { key, value } of rows) bytes += key.length + value.length + rowOverheadBytes;
-  return bytes;
-}
-
-/** Scans a span and keeps the rows that pass the filters. */
-export class Collector {
-  rows: Version[] = [];
-  readonly #view: ReadView;
-  readonly #span: KeySpan;
-  readonly #request: RangeRequest;
-  readonly #filters: boolean;
-  readonly #scan: MergedScan;
-  readonly #meter: Meter | undefined;
-  /** The number of rows scanned, including those that were filtered out. */
-  #scanned = 0;
-
-  constructor(
-    view: ReadView,
-    span: KeySpan,
-    request: RangeRequest,
-    options: {
-      readonly descending: boolean;
-      readonly keysOnly: boolean;
-      readonly expectedRows?: number;
-      readonly meter?: Meter | undefined;
-    },
-  ) {
-    this.#meter = options.meter;
-    this.#view = view;
-    this.#span = span;
-    this.#request = request;
-    this.#filters = hasRevisionFilters(request);
-    this.#scan = new MergedScan(view, span, options);
-  }
-
-  get done(): boolean {
-    return this.#scan.done;
-  }
-
-  /** Adds rows until there are `wanted` or one step's worth of work is done. */
-  step(wanted: number): void {
-    const found: Version[] = [];
-    this.#scan.fill(found, wanted - this.rows.length);
-    const request = this.#request;
-    for (const row of found) {
-      if (!this.#filters || passesFilters(request, row)) this.rows.push(row);
-    }
-    if (this.#meter) this.#meter(sizeOfRows(found));
-    this.#scanned += found.length;
-  }
-
-  *collect(wanted: number, bytesMax = Number.POSITIVE_INFINITY): Steps<void> {
-    let bytes = 0;
-    for (let counted = 0; ; ) {
-      this.step(wanted);
-      if (this.#scan.done || this.rows.length >= wanted) return;
-      while (counted < this.rows.length) bytes += heldBytesOf(this.#request, this.rows[counted++]!);
-      if (bytes > bytesMax) return;
-      yield;
-    }
-  }
-
-  /** Counts all keys of the span. Unlike the point where the scan stopped, its bounds recur, so the count is cached. */
-  *countAll(): Steps<number> {
-    return this.#scan.done ? this.#scanned : yield* countLive(this.#view, this.#span);
-  }
 }
 
 const ascending: Readonly<Record<number, Compare<Version>>> = {

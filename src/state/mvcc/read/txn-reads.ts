@@ -4,25 +4,16 @@
  */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
-import type { RangeRequest, RangeResponse, RequestOp, TxnRequest } from "../../../codec/kv.ts";
+import type { EncodedRange, RangeRequest, RequestOp, TxnRequest } from "../../../codec/kv.ts";
 import { emptyRangeRequest } from "../../../codec/range.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import {
-  heldBytesOf,
-  type Meter,
-  oneKey,
-  type RangeRows,
-  rangeRows,
-  readRevision,
-  spanOfRequest,
-  toKeyValues,
-  toRangeKeyValue,
-} from "./range.ts";
+import { rowOverheadBytes } from "./merged-scan.ts";
+import { collectRange, type Meter, readRevision, spanOfRequest } from "./range.ts";
 import type { ReadView } from "./read-view.ts";
 
-/** The limit on the key-value pairs of one response, as `heldBytesOf` counts them. */
+/** The limit on the encoded key-value pairs of one response. */
 export const txnResponseBytesMax = 128 * 1024 * 1024;
 
 export class TxnReads {
@@ -51,15 +42,12 @@ export class TxnReads {
     return new TxnReads(compacted, 2 * txnResponseBytesMax, false);
   }
 
-  /** Reads a single key, which needs no steps. Most transactions read nothing else. */
-  key(view: ReadView, request: RangeRequest): RangeResponse {
-    const { rows, count, more } = this.#charge(request, oneKey(this.#viewFor(view, request), request));
-    return { kvs: rows.map((row) => toRangeKeyValue(request, row)), count, more };
-  }
-
-  *range(view: ReadView, request: RangeRequest): Steps<RangeResponse> {
-    const { rows, count, more } = yield* this.#rows(view, request);
-    return { kvs: yield* toKeyValues(request, rows), count, more };
+  *range(view: ReadView, request: RangeRequest): Steps<EncodedRange> {
+    const revision = readRevision(request.revision, view.revision, this.#compacted);
+    const range = yield* collectRange(view.at(revision), request, this.#meter, this.#remainingBytes);
+    if (range.isTruncated && this.#mayReject) throw txnResponseTooLarge();
+    this.#remainingBytes -= range.bytes;
+    return range;
   }
 
   /**
@@ -72,11 +60,13 @@ export class TxnReads {
     for (const op of ops) {
       const read = readOf(op);
       if (read !== undefined) {
-        yield* this.#rows(view, read);
+        yield* this.range(view, read);
         const { from, to } = spanOfRequest(read);
         for (const [index, put] of puts.entries()) {
           if (read.revision <= 0 && put.key >= from && (to === undefined || put.key < to)) {
-            this.#take(heldBytesOf(read, put));
+            this.#remainingBytes -=
+              put.key.length + (read.keysOnly ? 0 : put.value.length) + rowOverheadBytes;
+            if (this.#remainingBytes < 0) throw txnResponseTooLarge();
           }
           if (index % 4096 === 4095) yield;
         }
@@ -84,30 +74,6 @@ export class TxnReads {
       if (op.kind === "put") puts.push({ key: toBinaryKey(op.put.key), value: op.put.value });
       yield;
     }
-  }
-
-  *#rows(view: ReadView, request: RangeRequest): Steps<RangeRows> {
-    const found = yield* rangeRows(this.#viewFor(view, request), request, this.#meter, this.#remainingBytes);
-    return this.#charge(request, found);
-  }
-
-  #viewFor(view: ReadView, request: RangeRequest): ReadView {
-    return view.at(readRevision(request.revision, view.revision, this.#compacted));
-  }
-
-  #charge(request: RangeRequest, found: RangeRows): RangeRows {
-    const { rows, count } = found;
-    for (let index = 0; index < rows.length; index++) {
-      if (!this.#take(heldBytesOf(request, rows[index]!)))
-        return { rows: rows.slice(0, index), count, more: true };
-    }
-    return found;
-  }
-
-  #take(bytes: number): boolean {
-    this.#remainingBytes -= bytes;
-    if (this.#remainingBytes >= 0 || !this.#mayReject) return this.#remainingBytes >= 0;
-    throw txnResponseTooLarge();
   }
 }
 

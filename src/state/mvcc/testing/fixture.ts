@@ -4,6 +4,7 @@ import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import { finish } from "../../../lib/steps.ts";
 import type { CacheLimits } from "../overlay/layers.ts";
 import { MvccStore } from "../store.ts";
+import { decodedRange, decodeTxn } from "./decode.ts";
 import { PlainBackend } from "./plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, text, txnRequest } from "./requests.ts";
 
@@ -20,8 +21,8 @@ export function storeFixture(leases: LeaseId[] = [], limits: CacheLimits = {}) {
     remove: (key: string, rangeEnd = "", options: Partial<DeleteRangeRequest> = {}) =>
       finish(store.applyDeleteRange(deleteRequest(key, rangeEnd, options), next(), term)),
     range: (key: string, rangeEnd = "", options: Partial<RangeRequest> = {}) =>
-      finish(store.range(rangeRequest(key, rangeEnd, options))),
-    txn: (fields: Partial<TxnRequest>) => finish(store.applyTxn(txnRequest(fields), next(), term)),
+      finish(decodedRange(store, rangeRequest(key, rangeEnd, options))),
+    txn: (fields: Partial<TxnRequest>) => decodeTxn(finish(store.applyTxn(txnRequest(fields), next(), term))),
     compact: (revision: number) => store.applyCompaction(revision as Revision, next(), term),
     flush: () => {
       const memtable = store.seal();

@@ -1,4 +1,5 @@
 /** A store with a backend and a log, driven by the model's random operations. */
+
 import type { Op } from "../../../../test/framework/model/random-ops.ts";
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision } from "../../../lib/ids.ts";
@@ -7,6 +8,7 @@ import { finish } from "../../../lib/steps.ts";
 import type { Backend } from "../../../storage/backend/backend.ts";
 import { checkTxn } from "../check/check-txn.ts";
 import { MvccStore } from "../store.ts";
+import { decodedRange, decodedTxn } from "./decode.ts";
 import { term } from "./requests.ts";
 
 /** A log entry and the leases that existed when it was applied. */
@@ -40,7 +42,7 @@ export class StoreUnderTest {
   apply(op: Op, leases: ReadonlySet<LeaseId>, pause: () => void): unknown {
     try {
       if (op.kind === "range")
-        return { response: withoutRevision(drive(this.store.range(op.request), pause)) };
+        return { response: withoutRevision(drive(decodedRange(this.store, op.request), pause)) };
       // Only requests that pass validation reach the log.
       if (op.kind === "txn") checkTxn(op.request, 128);
       this.#log.push({ op, leases: new Set(leases) });
@@ -62,7 +64,7 @@ export class StoreUnderTest {
       case "deleteRange":
         return drive(store.applyDeleteRange(op.request, index, term), pause);
       case "txn":
-        return drive(store.applyTxn(op.request, index, term), pause);
+        return drive(decodedTxn(store.applyTxn(op.request, index, term)), pause);
       case "compact":
         return store.applyCompaction(op.revision as Revision, index, term);
       case "revoke":

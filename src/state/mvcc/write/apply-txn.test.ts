@@ -3,13 +3,16 @@ import { describe, it } from "node:test";
 import type { Compare, ResponseOp, TxnResponse } from "../../../codec/kv.ts";
 import { CompareResult } from "../../../codec/kv.ts";
 import { finish } from "../../../lib/steps.ts";
+import { decodedTxn, decodeTxn } from "../testing/decode.ts";
 import { keysOf, storeFixture } from "../testing/fixture.ts";
 import { bytes, compare, leaseId, ops, putRequest, term, text, txnRequest } from "../testing/requests.ts";
 
 const { equal, greater, less, notEqual } = CompareResult;
 
-function revisions(response: TxnResponse): unknown[] {
-  return response.responses.map((op: ResponseOp) => (op.kind === "txn" ? revisions(op.txn) : op.revision));
+function revisions(response: TxnResponse<unknown>): unknown[] {
+  return response.responses.map((op: ResponseOp<unknown>) =>
+    op.kind === "txn" ? revisions(op.txn) : op.revision,
+  );
 }
 
 describe("comparisons", () => {
@@ -143,7 +146,7 @@ describe("a transaction", () => {
     const { store, put, next } = storeFixture();
     put("a");
     const request = txnRequest({ success: [ops.range("a"), ops.put("b")] });
-    const [range] = finish(store.applyTxn(request, next(), term, true)).responses;
+    const [range] = decodeTxn(finish(store.applyTxn(request, next(), term, true))).responses;
     assert.deepEqual(range, { kind: "range", range: { kvs: [], count: 0, more: false }, revision: 2 });
     assert.equal(store.revision, 3);
   });
@@ -154,11 +157,13 @@ describe("a read-only transaction", () => {
     const { store, put } = storeFixture();
     for (let i = 0; i < 1000; i++) put(`k${i}`, "old");
     const revision = store.revision;
-    const steps = store.readTxn(
-      txnRequest({
-        compare: [compare("k", equal, "value", bytes("old"), "l")],
-        success: [ops.range("k", "l"), ops.range("k1")],
-      }),
+    const steps = decodedTxn(
+      store.readTxn(
+        txnRequest({
+          compare: [compare("k", equal, "value", bytes("old"), "l")],
+          success: [ops.range("k", "l"), ops.range("k1")],
+        }),
+      ),
     );
     let step = steps.next();
     for (let i = 0; !step.done; i++) {
@@ -176,12 +181,19 @@ describe("a read-only transaction", () => {
 
 describe("a response that exceeds its limit in apply", () => {
   it("is truncated and marked, and the writes take effect", () => {
-    const { store, next, txn, range } = storeFixture();
+    const { store, next, range } = storeFixture();
     store.applyPut({ ...putRequest("a"), value: new Uint8Array(8_000_000) }, next(), term);
-    const { responses } = txn({ success: [...Array(40).fill(ops.range("a", "b")), ops.put("z")] });
+    const { responses } = finish(
+      store.applyTxn(
+        txnRequest({ success: [...Array(40).fill(ops.range("a", "b")), ops.put("z")] }),
+        next(),
+        term,
+      ),
+    );
     const ranges = responses.flatMap((op) => (op.kind === "range" ? [op.range] : []));
-    assert.equal(ranges.filter(({ kvs, more }) => kvs.length === 1 && !more).length, 33);
-    assert.deepEqual(ranges.at(-1), { kvs: [], count: 1, more: true });
+    assert.equal(ranges.filter(({ rows, more }) => rows === 1 && !more).length, 33);
+    const { batches, count, more } = ranges.at(-1)!;
+    assert.deepEqual([batches, count, more], [[], 1, true]);
     assert.equal(range("z").count, 1);
   });
 });

@@ -8,8 +8,8 @@
 import { errors } from "../../../codec/errors/table.ts";
 import type {
   DeleteRangeRequest,
+  EncodedRange,
   PutRequest,
-  RangeResponse,
   RequestOp,
   ResponseOp,
   TxnRequest,
@@ -19,7 +19,6 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Layers } from "../overlay/layers.ts";
-import { isSingleKey } from "../read/range.ts";
 import { ReadView } from "../read/read-view.ts";
 import { TxnReads } from "../read/txn-reads.ts";
 import type { LeaseLookup } from "../types.ts";
@@ -122,8 +121,7 @@ export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): St
       continue;
     }
     if (op.kind !== "range") throw new Error("mvcc: read-only transaction contains a write");
-    const range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
-    responses.push({ kind: "range", range, revision: view.revision });
+    responses.push({ kind: "range", range: yield* reads.range(view, op.range), revision: view.revision });
     if (responses.length % 32 === 0) yield;
   }
   return { succeeded: plan.succeeded, responses, revision: view.revision };
@@ -144,11 +142,9 @@ export function* runPlan(
   for (const op of plan.ops) {
     switch (op.kind) {
       case "range": {
-        let range = emptyRange;
-        if (!skipReads) {
-          const view = new ReadView(layers, layers.writeRevision);
-          range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
-        }
+        const range = skipReads
+          ? emptyRange
+          : yield* reads.range(new ReadView(layers, layers.writeRevision), op.range);
         responses.push({ kind: "range", range, revision: layers.writeRevision });
         break;
       }
@@ -179,4 +175,4 @@ export function* runPlan(
   return { succeeded: plan.succeeded, responses, revision: 0 };
 }
 
-const emptyRange: RangeResponse = { kvs: [], count: 0, more: false };
+const emptyRange: EncodedRange = { batches: [], rows: 0, bytes: 0, count: 0, more: false };

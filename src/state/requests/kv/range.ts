@@ -1,6 +1,6 @@
 /** A replicated Range. etclite never proposes one, but other members may. */
 
-import type { RangeRequest, RangeResponse } from "../../../codec/kv.ts";
+import type { EncodedRange, RangeRequest } from "../../../codec/kv.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import { checkRange } from "../../auth/permission.ts";
@@ -8,7 +8,7 @@ import type { ApplyState } from "../apply-state.ts";
 import { enumName, fieldsText } from "../describe.ts";
 import { addsNothing, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
-export const range: RequestKind<RangeRequest, RangeResponse> = {
+export const range: RequestKind<RangeRequest, EncodedRange> = {
   field: 3,
   name: "range",
   decode: decodeRangeRequest,
@@ -30,7 +30,7 @@ function* applyRange(
   { store }: ApplyState,
   request: RangeRequest,
   { index, term }: EntryPosition,
-): Steps<RangeResponse> {
+): Steps<EncodedRange> {
   const response = yield* store.range(request);
   store.applyNothing(index, term);
   return response;

@@ -21,7 +21,7 @@ const keyOffset = leaseOffset + 8;
 const keyLengthMax = 512;
 
 const scratch = new Uint8Array(keyOffset + keyLengthMax);
-const numbers = new Float64Array(scratch.buffer, 0, numbersCount);
+const numbers = new Float64Array(scratch.buffer, 0, numbersCount + 1);
 /** Cached prefixes of `scratch`, by key length. Creating a view costs as much as the checksum. */
 const prefixes: Uint8Array[] = [];
 
@@ -58,12 +58,12 @@ export function metadataChecksum(
   numbers[4] = version;
   numbers[5] = chain;
   numbers[6] = prev;
-  if (lease === null) scratch.fill(0, leaseOffset, keyOffset);
+  if (lease === null) numbers[numbersCount] = 0;
   else if (!(lease instanceof Uint8Array) || lease.length !== 8) return noChecksum;
   else for (let i = 0; i < 8; i++) scratch[leaseOffset + i] = lease[i]!;
   const { length } = key;
   if (length > keyLengthMax) return crc32(key, crc32(scratchPrefix(0))) | 0;
-  for (let i = 0; i < length; i++) scratch[keyOffset + i] = key[i]!;
+  scratch.set(key, keyOffset);
   return crc32(scratchPrefix(length)) | 0;
 }
 

@@ -23,19 +23,15 @@ import { outOfOrder, verifyCur } from "./verify-row.ts";
 /** Default number of keys visited per part: 5 ms at 1 us per row. */
 const visitsDefault = 5000;
 
-/**
- * A visited key, with either its version at the requested revision or a newer version to search back from.
- */
-interface VisitedKey {
-  readonly key: BinaryKey;
-  readonly version: Version | undefined;
-  readonly newer: CurRow | undefined;
-}
+/** A visited key: its version at the requested revision, or a newer one to search back from. */
+type VisitedKey = Version | { readonly key: BinaryKey; readonly newer: CurRow };
 
 /** The keys of one part of a scan, in scan order, and the remainder of the span. */
 interface VisitedPart {
   readonly keys: VisitedKey[];
   readonly rest: KeySpan | undefined;
+  /** All keys are versions. */
+  readonly isResolved?: boolean;
 }
 
 export class ScanReader {
@@ -84,16 +80,18 @@ export class ScanReader {
       descending = false,
     } = options;
     if (limit <= 0) return { rows: [], rest: span };
-    const { keys, rest } = this.#withDeleted(span, this.#visitLive(span, options), options);
+    const { keys, rest, isResolved } = this.#withDeleted(span, this.#visitLive(span, options), options);
+    if (isResolved) return { rows: keys as Version[], rest };
     const rows: Version[] = [];
     let size = 0;
     let last: BinaryKey | undefined;
-    for (const { key, version, newer } of keys) {
+    for (const visited of keys) {
+      const { key } = visited;
       const isFull =
         rows.length >= Math.min(limit, options.visits ?? visitsDefault) || (size >= bytes && rows.length > 0);
       if (isFull) return { rows, rest: spanAfter(span, last!, descending) };
       last = key;
-      const found = version ?? this.#fromPast(key, newer!, atRevision, keysOnly);
+      const found = "newer" in visited ? this.#fromPast(key, visited.newer, atRevision, keysOnly) : visited;
       if (!found) continue;
       rows.push(found);
       size += key.length + found.value.length;
@@ -123,18 +121,18 @@ export class ScanReader {
       const key = this.#inOrder(last, descending, keys);
       if (row.main > atRevision) {
         past++;
-        keys.push({ key, version: undefined, newer: row });
+        keys.push({ key, newer: row });
       } else {
         const value = keysOnly ? noBytes : this.#values.valueOf(row);
         size += key.length + value.length;
-        keys.push({ key, version: versionFrom(row, key, value), newer: undefined });
+        keys.push(versionFrom(row, key, value));
       }
       if (keys.length >= rowsMax || past >= pastVisitsMax || size >= bytes) {
-        return { keys, rest: spanAfter(span, key, descending) };
+        return { keys, rest: spanAfter(span, key, descending), isResolved: past === 0 };
       }
     }
     if (last) this.#cur.verifyAround(descending ? last : justAbove(last));
-    return { keys, rest: undefined };
+    return { keys, rest: undefined, isResolved: past === 0 };
   }
 
   /** Adds the keys that were deleted after the requested revision. The part may become shorter. */
@@ -149,7 +147,7 @@ export class ScanReader {
       ({ key }) => rest === undefined || (descending ? key >= rest.to! : key < rest.from),
     );
     for (const row of rows) {
-      if (row.main > atRevision) keys.push({ key: toBinaryKey(row.key), version: undefined, newer: row });
+      if (row.main > atRevision) keys.push({ key: toBinaryKey(row.key), newer: row });
     }
     keys.sort((a, b) => (a.key < b.key === descending ? 1 : -1));
     if (rest === undefined) return { keys, rest: live.rest };

@@ -2,6 +2,7 @@
  * An in-memory test server that writes its committed entries and snapshots to a backup, and records its state
  * at each recovery point.
  */
+
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { newWal, startTestServer, type TestServer } from "../../../../../test/framework/test-server.ts";
@@ -17,6 +18,7 @@ import { finish } from "../../../../lib/steps.ts";
 import { authBuckets } from "../../../../state/auth/auth-state.ts";
 import { leaseBucket } from "../../../../state/lease/lessor.ts";
 import type { MvccStore } from "../../../../state/mvcc/store.ts";
+import { decodedRange } from "../../../../state/mvcc/testing/decode.ts";
 import { alarmBucket } from "../../../../state/requests/alarm/alarms.ts";
 import type { ProposedRequest, RequestKind } from "../../../../state/requests/request-kind.ts";
 import { restOf } from "../../../../state/snapshot/testing/snapshot-file.ts";
@@ -59,7 +61,7 @@ export function stateOf(store: Pick<MvccStore, "readMeta" | "hashByRevision" | "
   );
   const zero = new Uint8Array(1);
   const all = encode("RangeRequest", { key: zero, range_end: zero });
-  const { kvs } = finish(store.range(decodeRangeRequest(all)));
+  const { kvs } = finish(decodedRange(store, decodeRangeRequest(all)));
   const keys = kvs.map((kv) => Buffer.from(encodeKeyValue(kv)).toString("latin1")).join("\n");
   return { revision: hashRevision, hash, compactRevision, keys, rows: rows.sort().join("\n") };
 }

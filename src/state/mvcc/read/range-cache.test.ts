@@ -22,7 +22,7 @@ function filled(count: number, rowCacheBytes: number) {
   store.dropSealed();
   const read = (from: string, to: string, options: Partial<RangeRequest> = {}) => {
     backend.reads.scan = 0;
-    const steps = store.encodedRange(rangeRequest(from, to, options), 50, 64 * 1024);
+    const steps = store.rangeBatches(rangeRequest(from, to, options), { rows: 50, bytes: 64 * 1024 });
     const chunks: Uint8Array[] = [];
     for (;;) {
       const step = steps.next();
@@ -40,8 +40,12 @@ describe("a range of many keys", () => {
   it("meters the rows that it has read but not yet returned", () => {
     let meteredBytes = 0;
     let peakBytes = 0;
-    const steps = filled(600, 0).store.encodedRange(rangeRequest("k", "l"), 50, 1000, (bytes) => {
-      meteredBytes += bytes;
+    const steps = filled(600, 0).store.rangeBatches(rangeRequest("k", "l"), {
+      rows: 50,
+      bytes: 1000,
+      meter: (bytes) => {
+        meteredBytes += bytes;
+      },
     });
     for (const _ of steps) peakBytes = Math.max(peakBytes, meteredBytes);
     assert.ok(peakBytes >= 1000, `${peakBytes} bytes`);
