@@ -28,6 +28,8 @@ import type { RpcServer } from "../rpc-server.ts";
 const abortedResult = { count: 0, more: false, revision: 0 as Revision };
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
+/** A get of a larger value is sent so that it can be read again. */
+const largeValueBytes = 128 * 1024;
 /** A value of this size takes no more memory than the call that it completes. */
 const alwaysSentBytes = 1024;
 /** A request is kept for `rereadOf` after its memory has been released, so it must be small. */
@@ -119,7 +121,7 @@ class RangeCall {
       if (kv.value.length > sendBudget.smallReadBytes || sendBudget.callMustWait) return false;
     }
     const { readTimes } = this.#server;
-    if (kv && kv.value.length > defaultBatches.bytes / 2 && kv.key.length <= rereadKeyBytesMax) {
+    if (kv && kv.value.length > largeValueBytes && kv.key.length <= rereadKeyBytesMax) {
       readTimes.get(this.#request, this.#startMs, this.#readMs!, 1, this.#respondLarge(kv));
       return true;
     }

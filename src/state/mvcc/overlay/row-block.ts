@@ -24,6 +24,8 @@ export interface EncodedRows {
   readonly bytes: Uint8Array;
 }
 
+type Deletion = { readonly key: BinaryKey; readonly version: 0 };
+
 export class RowBlock implements EncodedRows {
   readonly rows: number;
   readonly bytes: Uint8Array;
@@ -74,14 +76,14 @@ export class RowBlock implements EncodedRows {
   }
 
   /** Returns a copy of this block with `changes` applied: versions or tombstones of distinct keys, in key order. */
-  with(changes: readonly Version[]): RowBlock {
+  with(changes: readonly (Version | Deletion)[]): RowBlock {
     const parts: Uint8Array[] = [];
     let { rows } = this;
     let next = 0;
     for (const change of changes) {
       const row = this.rowAt(change.key);
       parts.push(this.slice(next, row));
-      if (change.version !== 0) parts.push(RowBlock.of([change]).bytes);
+      if ("value" in change && change.version !== 0) parts.push(RowBlock.of([change]).bytes);
       next = row < this.rows && this.#keyOf(row) === change.key ? row + 1 : row;
       rows += (change.version === 0 ? 0 : 1) - (next - row);
     }

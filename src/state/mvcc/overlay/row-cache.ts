@@ -4,7 +4,7 @@
  *
  * A block holds all rows of a key span. A write only looks up the block and records a pending change, which
  * is applied when the block is next read. `changed` is the revision of a block's last change. The block is
- * valid for every revision from there on, so it can also serve a read that started a few revisions ago.
+ * valid for every revision from there on, and a read at an earlier revision gets a copy in which the later changes are undone.
  */
 
 import type { Revision } from "../../../lib/ids.ts";
@@ -22,7 +22,7 @@ const blocksMax = 16_384;
  * A block with more pending changes than this is evicted, because it is written more often than it is read.
  */
 const changesMax = 64;
-const grownBytesMax = 256 * 1024;
+const grownBytesMax = 64 * 1024;
 /** The number of recent changes kept to check whether rows that were just read are still current. */
 const recentMax = 4096;
 /**
@@ -109,14 +109,21 @@ export class RowCache {
     if (changes.size > changesMax || this.#bytes > this.#limitBytes) this.#remove(entry);
   }
 
-  /** Looks up the rows from `key` onward at `revision`. */
-  find(key: BinaryKey, revision: Revision): CachedRows {
+  /** Looks up the rows from `key` onward at the revision of `view`. */
+  find(
+    key: BinaryKey,
+    view: { readonly revision: Revision; versionAt(key: BinaryKey): Version | undefined },
+  ): CachedRows {
     const entry = this.#entryOf(key);
     if (entry === undefined) return { block: undefined, to: this.#entries.nextHigherKey(key) };
-    if (entry.changed > revision) return { block: undefined, to: entry.to };
+    const { from, to } = entry;
+    const later = entry.changed > view.revision ? this.#keysChanged(entry, view.revision) : [];
+    if (later === undefined) return { block: undefined, to };
     if (entry.changes.size > 0) this.#applyChanges(entry);
     entry.used = true;
-    return { block: entry.block, from: entry.from, to: entry.to };
+    if (later.length === 0) return { block: entry.block, from, to };
+    const earlier = later.map((key) => view.versionAt(key) ?? { key, version: 0 as const });
+    return { block: entry.block.with(earlier), from, to };
   }
 
   /**
@@ -126,7 +133,7 @@ export class RowCache {
     if (from === to) return;
     const bytes = bytesOf(block);
     if (this.#isIdle || bytes > this.#limitBytes / 8 || this.#overlaps({ from, to })) return;
-    if (this.#hasChanged({ from, to }, revision) || !this.#makeSpace(bytes)) return;
+    if (this.#keysChanged({ from, to }, revision)?.length !== 0 || !this.#makeSpace(bytes)) return;
     const bytesMax = bytes + grownBytesMax;
     const entry: Entry = {
       from,
@@ -179,15 +186,17 @@ export class RowCache {
     return next !== undefined && (to === undefined || next < to);
   }
 
-  #hasChanged({ from, to }: KeySpan, revision: Revision): boolean {
-    if (revision < this.#recentAfter) return true;
+  /** Returns the keys of a span that changed after `revision`, in order. Undefined if they are unknown or too many. */
+  #keysChanged({ from, to }: KeySpan, revision: Revision): BinaryKey[] | undefined {
+    if (revision < this.#recentAfter) return undefined;
     const keys = this.#recentKeys;
     const revisions = this.#recentRevisions;
+    const found = new Set<BinaryKey>();
     for (let at = keys.length - 1; at >= 0 && revisions[at]! > revision; at--) {
       const key = keys[at]!;
-      if (key >= from && (to === undefined || key < to)) return true;
+      if (key >= from && (to === undefined || key < to) && found.add(key).size > changesMax) return undefined;
     }
-    return false;
+    return [...found].sort();
   }
 
   #dropOldChanges(): void {

@@ -70,6 +70,17 @@ describe("a range of many keys", () => {
     assert.deepEqual([limited.scans, limited.keys.length, limited.count, limited.more], [0, 100, 350, true]);
   });
 
+  it("is not read again for an earlier revision", () => {
+    const { store, put, remove, read } = filled(600, 10_000_000);
+    const { revision } = store;
+    const { kvs } = read("k", "l");
+    put(name(200), "changed");
+    put(`${name(200)} more`);
+    remove(name(201));
+    const again = read("k", "l", { revision });
+    assert.deepEqual([again.scans, again.kvs], [0, kvs]);
+  });
+
   it("keeps the cache within its limit, and still gets hits on ranges larger than the cache", () => {
     const { store, read } = filled(600, 60_000);
     const cold = read("k", "l").scans;

@@ -28,7 +28,7 @@ export interface BatchOptions {
   readonly meter?: Meter | undefined;
 }
 
-export const defaultBatches: BatchOptions = { rows: 256, bytes: 256 * 1024 };
+export const defaultBatches: BatchOptions = { rows: 256, bytes: 64 * 1024 };
 
 export type RangeTotals = Pick<EncodedRange, "count" | "more">;
 
@@ -37,7 +37,9 @@ export type Batches<T> = Generator<EncodedRows | undefined, T, undefined>;
 
 /** A block is worth caching from either of these sizes. */
 const cachedRowsMin = 32;
-const cachedBytesMin = 64 * 1024;
+const cachedBytesMin = 32 * 1024;
+/** Cached rows take no time, so a read pauses after this many bytes of them only to let the send budget stop it. */
+const bytesPerPause = 2 * 1024 * 1024;
 
 /**
  * Resolves the requested revision; 0 or less means `current`.
@@ -114,7 +116,7 @@ export function* collectRange(
   const batches: Uint8Array[] = [];
   let rows = 0;
   let bytes = 0;
-  for (;;) {
+  for (let pauseAtBytes = bytesPerPause; ; ) {
     const { done, value } = read.next();
     if (done) return { batches, rows, bytes, count: value.count, more: value.more };
     if (value !== undefined) {
@@ -124,7 +126,9 @@ export function* collectRange(
       bytes += value.bytes.length;
       meter?.(value.bytes.length);
     }
-    if (value === undefined || value.bytes.length > cachedBytesMin) yield;
+    if (value !== undefined && bytes < pauseAtBytes) continue;
+    pauseAtBytes = bytes + bytesPerPause;
+    yield;
   }
   const { count } = yield* collectRange(view, { ...request, countOnly: true });
   return { batches, rows, bytes, count, more: true, isTruncated: true };
@@ -135,6 +139,7 @@ function* oneKey(view: ReadView, request: RangeRequest): Batches<RangeTotals> {
   const version = request.keysOnly || request.countOnly ? view.keyAt(key) : view.versionAt(key);
   if (version === undefined || version.version === 0) return { count: 0, more: false };
   if (!request.countOnly && passesFilters(request, version)) yield encode(request, [version]);
+  if (version.value.length > defaultBatches.bytes) yield;
   return { count: 1, more: false };
 }
 
@@ -181,7 +186,7 @@ function* throughCache(
   let rows = 0;
   cache.startTracking(writeRevision);
   for (let { from } = span; rows < limit; ) {
-    const found = cache.find(from, view.revision);
+    const found = cache.find(from, view);
     const isLast = found.to === undefined || (span.to !== undefined && span.to <= found.to);
     const to = isLast ? span.to : found.to;
     if (found.block === undefined) {
@@ -282,6 +287,7 @@ function* inOtherOrder(
       if (batch.push(row) % 64 === 0) yield;
     }
     yield encode(request, batch);
+    if (at < rows) yield;
   }
   return { count, more: sorted.length > limit };
 }
