@@ -16,7 +16,7 @@ function decodeRange({ batches, rows, bytes, count, more }: EncodedRange): Range
 }
 
 export function* decodedRange(
-  store: MvccStore,
+  store: Pick<MvccStore, "range">,
   request: RangeRequest,
 ): Steps<RangeResponse & { revision: Revision }> {
   const range = yield* store.range(request);
