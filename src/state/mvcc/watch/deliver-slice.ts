@@ -27,12 +27,18 @@ const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
  */
 const syncedPrevKvWeightMax = 32 * stepWeight;
 /**
- * A stream is crowded if combining the revisions of one slice would save it more responses than this, beyond one per
- * revision. etcd queues this many responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
+ * A stream is crowded if one slice has more responses for it than this, beyond one per revision. etcd queues this many
+ * responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
  */
 const crowdedAbove = 128;
-/** A crowded stream pauses for 1 ms per watcher of a revision, up to etcd's `watchResyncPeriod`. */
-const pauseMaxMs = 100;
+/** The pause of a crowded stream. etcd retries a full queue after 10 ms, and serves unsynced watchers every 100 ms. */
+const pauseMs = { min: 10, max: 100 };
+
+/** The watchers of one stream that receive events of a slice, and their responses if no revisions are combined. */
+interface StreamLoad {
+  watchers: number;
+  responses: number;
+}
 
 export interface SliceDelivery {
   readonly source: WatchSource;
@@ -70,8 +76,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   }
   if (!isSynced) cancelLost(delivery, slice);
   const matches = yield* match(delivery, slice);
-  /** The responses that combining revisions would save each stream. */
-  const savings = new Map<WatcherStream, number>();
+  const loads = new Map<WatcherStream, StreamLoad>();
   const revisions = cursor.position - from;
   let weight = 0;
   for (const [group, matched] of matches) {
@@ -86,13 +91,11 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
         delivery.defer(watcher);
       } else {
         if (batch.encoded(watcher.prevKv) === undefined) yield* encodeFor(delivery, watcher, batch);
-        let saved = batch.revisionCount - 1;
-        if (saved > 0) {
-          saved += savings.get(watcher.stream) ?? 0;
-          savings.set(watcher.stream, saved);
-        }
-        if (watcher.state !== "ended")
-          send(delivery, watcher, batch, !isSynced || saved > revisions + crowdedAbove);
+        const load = loads.get(watcher.stream) ?? { watchers: 0, responses: 0 };
+        if (load.watchers++ === 0) loads.set(watcher.stream, load);
+        load.responses += batch.revisionCount;
+        const isBehind = !isSynced || (batch.revisionCount > 1 && load.responses > revisions + crowdedAbove);
+        if (watcher.state !== "ended") send(delivery, watcher, batch, isBehind);
         // Otherwise the cursor would read its next slice only to discard it.
         const hasMore = watcher.state === "catchingUp" && cursor.position < lastRevision;
         if (hasMore && isFull(watcher.stream)) delivery.fallBehind(watcher);
@@ -103,17 +106,19 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
       yield;
     }
   }
-  if (cursor.position >= lastRevision) pauseCrowded(savings, revisions);
+  if (cursor.position >= lastRevision) pauseCrowded(loads, revisions);
 }
 
 /** Lets revisions accumulate for crowded streams. A client spends far more time on a response than on an event. */
-function pauseCrowded(savings: ReadonlyMap<WatcherStream, number>, revisions: number): void {
-  for (const [stream, saved] of savings) {
+function pauseCrowded(loads: ReadonlyMap<WatcherStream, StreamLoad>, revisions: number): void {
+  for (const [stream, { watchers, responses }] of loads) {
     // A progress request is served only while all watchers of its stream are synced.
-    if (saved <= revisions + crowdedAbove || stream.full || stream.progressWanted) continue;
+    if (responses <= revisions + crowdedAbove || stream.full || stream.progressWanted) continue;
     if (stream.sink.pause === undefined) continue;
     stream.full = true;
-    stream.sink.pause(Math.min(saved / revisions, pauseMaxMs));
+    // 1 ms for each response per revision that combining saves.
+    const savedPerRevision = (responses - watchers) / revisions;
+    stream.sink.pause(Math.min(Math.max(savedPerRevision, pauseMs.min), pauseMs.max));
   }
 }
 

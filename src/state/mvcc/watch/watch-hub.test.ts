@@ -99,10 +99,10 @@ describe("combining revisions", () => {
     return { ...test, pauses, burst };
   }
 
-  it("spares a single watcher in any burst, and any number of watchers of a single revision", () => {
+  it("spares a single watcher in any burst, and streams with few responses", () => {
     for (const [watchers, revisions] of [
       [1, 500],
-      [1000, 1],
+      [128, 1],
       [10, 10],
     ] as const) {
       const { burst, pauses } = crowd(watchers);
@@ -113,13 +113,19 @@ describe("combining revisions", () => {
 
   it("pauses a crowded stream until the writes slow down", () => {
     const { burst, pauses, stream } = crowd(100);
-    assert.deepEqual(burst(10), { sent: 100, behind: 85 });
+    assert.deepEqual(burst(10), { sent: 100, behind: 87 });
     assert.deepEqual(burst(4), { sent: 0, behind: 0 });
     stream.drained();
     assert.deepEqual(burst(0), { sent: 100, behind: 100 });
     stream.drained();
     assert.deepEqual(burst(1), { sent: 100, behind: 0 });
     assert.deepEqual(pauses, [90, 75]);
+  });
+
+  it("sends a single revision to all watchers at once, and then pauses only briefly", () => {
+    const { burst, pauses } = crowd(1000);
+    assert.deepEqual(burst(1), { sent: 1000, behind: 0 });
+    assert.deepEqual(pauses, [10]);
   });
 
   it("does not starve a progress request", () => {
