@@ -64,7 +64,9 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   const { source, cursor, isSynced } = delivery;
   const from = cursor.position;
   const lastRevision = source.revision;
-  const slice = yield* source.changes(from, sliceRows, sliceBytes);
+  // Previous values take about half of a slice, and `match` discards the rows that do not fit.
+  const share = !isSynced && cursor.index.prevKvWatchers > 0 ? 0.5 : 1;
+  const slice = yield* source.changes(from, share * sliceRows, share * sliceBytes);
   // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
   if (!isSynced && source.compactRevision > cursor.position + 1) return;
   cursor.position = slice.upTo;

@@ -290,6 +290,27 @@ describe("prev_kv", () => {
   });
 });
 
+describe("a replay", () => {
+  it("reads each version once, although every slice fills the stream", () => {
+    for (const prevKv of [false, true]) {
+      const { backend, store, stream, sink, watch, put, flush, deliver } = setUp();
+      for (let i = 0; i < 41; i++) put("a", "v".repeat(50_000));
+      flush();
+      let read = 0;
+      const history = backend.history.bind(backend);
+      backend.history = (...parameters) => {
+        const page = history(...parameters);
+        read += page.length;
+        return page;
+      };
+      sink.capacity = 0;
+      watch("a", "", { startRevision: 3, prevKv });
+      for (; sink.received.at(-1)?.revision !== store.revision; deliver()) stream.drained();
+      assert.equal(read, 40);
+    }
+  });
+});
+
 describe("previous values", () => {
   /** Puts `count` keys into the backend, and counts the reads of previous values from then on. */
   function withKeys(count: number, value: string) {

@@ -9,6 +9,8 @@ export class WatcherIndex {
   readonly #keys = new Map<BinaryKey, WatcherGroup>();
   readonly #ranges = new IntervalTree<WatcherGroup>();
   #size = 0;
+  /** The number of watchers that request previous values. */
+  prevKvWatchers = 0;
 
   get size(): number {
     return this.#size;
@@ -24,6 +26,7 @@ export class WatcherIndex {
     }
     group.add(watcher);
     this.#size++;
+    if (watcher.prevKv) this.prevKvWatchers++;
   }
 
   remove(watcher: StoreWatcher): void {
@@ -33,6 +36,7 @@ export class WatcherIndex {
       throw new Error("mvcc: a watcher is missing from its index");
     }
     this.#size--;
+    if (watcher.prevKv) this.prevKvWatchers--;
     if (!group.isEmpty) return;
     if (watcher.single) this.#keys.delete(from);
     else this.#ranges.delete(from, to);

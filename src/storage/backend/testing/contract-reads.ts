@@ -269,6 +269,9 @@ function histories(subject: ContractSubject): void {
           sameRows(backend.history(position, 5, allBytes), expected.slice(0, 5));
           assert.deepEqual(backend.historySizes(position, 5), expected.slice(0, 5).map(sizeOfVersion));
           sameRows(backend.history(position, 10_000, 1), expected.slice(0, 1));
+          const upTo = position.revision + 2;
+          const early = expected.filter(({ modRevision }) => modRevision <= upTo);
+          sameRows(backend.history(position, 10_000, allBytes, false, upTo), early);
         }
       }
       const visited: Version[] = [];
