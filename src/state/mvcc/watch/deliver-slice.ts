@@ -96,7 +96,9 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
         const load = loads.get(watcher.stream) ?? { watchers: 0, responses: 0 };
         if (load.watchers++ === 0) loads.set(watcher.stream, load);
         load.responses += batch.revisionCount;
-        const isBehind = !isSynced || (batch.revisionCount > 1 && load.responses > revisions + crowdedAbove);
+        const isBehind =
+          (batch.revisionCount > 1 && load.responses > revisions + crowdedAbove) ||
+          (!isSynced && isFarBehind(watcher, batch, lastRevision));
         if (watcher.state !== "ended") send(delivery, watcher, batch, isBehind);
         // Otherwise the cursor would read its next slice only to discard it.
         const hasMore = watcher.state === "catchingUp" && cursor.position < lastRevision;
@@ -111,12 +113,18 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   if (cursor.position >= lastRevision) pauseCrowded(loads, revisions);
 }
 
+/** Whether etcd would not have kept a watcher synced. A few large values fill a stream, but not etcd's queue. */
+function isFarBehind({ replayUpTo, stream }: StoreWatcher, batch: EventBatch, lastRevision: number): boolean {
+  const first = batch.events[0]!.modRevision;
+  return first <= replayUpTo || stream.isCrowded || lastRevision - first >= crowdedAbove;
+}
+
 /** Lets revisions accumulate for crowded streams. A client spends far more time on a response than on an event. */
 function pauseCrowded(loads: ReadonlyMap<WatcherStream, StreamLoad>, revisions: number): void {
   for (const [stream, { watchers, responses }] of loads) {
+    stream.isCrowded = responses > revisions + crowdedAbove;
     // A progress request is served only while all watchers of its stream are synced.
-    if (responses <= revisions + crowdedAbove || stream.full || stream.progressWanted) continue;
-    if (stream.sink.pause === undefined) continue;
+    if (!stream.isCrowded || stream.full || stream.progressWanted || !stream.sink.pause) continue;
     stream.full = true;
     // 1 ms for each response per revision that combining saves.
     const savedPerRevision = (responses - watchers) / revisions;

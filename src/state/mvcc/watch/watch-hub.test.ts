@@ -128,6 +128,17 @@ describe("combining revisions", () => {
     assert.deepEqual(pauses, [10]);
   });
 
+  it("applies to a watcher with a full stream once it is 128 revisions behind", () => {
+    for (const revisions of [100, 200]) {
+      const { burst, sink, stream } = crowd(1);
+      sink.capacity = 1;
+      burst(1);
+      burst(revisions);
+      stream.drained();
+      assert.deepEqual(burst(0), { sent: 1, behind: revisions > 128 ? 1 : 0 });
+    }
+  });
+
   it("does not starve a progress request", () => {
     const { burst, stream, put, deliver, sink } = crowd(100);
     burst(10);

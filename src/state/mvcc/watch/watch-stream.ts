@@ -39,6 +39,7 @@ export class WatchStream implements WatcherStream {
   /** The approximate memory of the watchers. */
   heldBytes = 0;
   full = false;
+  isCrowded = false;
   readonly lagging = new Set<StoreWatcher>();
   notSynced = 0;
   progressWanted = false;

@@ -21,6 +21,8 @@ export interface WatcherStream {
   readonly sink: WatchSink;
   /** The sink has signaled backpressure. Set by the sender. */
   full: boolean;
+  /** The latest events were too many responses at once. Set by the sender. */
+  isCrowded: boolean;
   /** Watchers with events that were not sent because the sink was full. */
   readonly lagging: Set<StoreWatcher>;
   /** The number of unsynced watchers, excluding ended ones. */
