@@ -1,5 +1,6 @@
 /** mvccpb.KeyValue. */
 
+import { writeBinaryKey } from "../lib/binary-key.ts";
 import { noBytes } from "../lib/bytes.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import type { KeyValue } from "./kv.ts";
@@ -42,6 +43,32 @@ function numbersSize(kv: Omit<KeyValue, "key" | "value">): number {
 export function writeKeyValue(buffer: Uint8Array, at: number, kv: KeyValue): number {
   at = writeBytesField(buffer, writeKeyValueHead(buffer, at, kv), 0x2a, kv.value);
   return writeBigField(buffer, at, 0x30, kv.lease);
+}
+
+/** A KeyValue as the store holds it: the key is a binary string. */
+type Version = Omit<KeyValue, "key"> & { readonly key: string };
+
+/** The number of bytes that `writeVersion` writes. */
+export function versionSize(kv: Version, hasValue: boolean, hasLease: boolean): number {
+  let size = (kv.key.length === 0 ? 0 : lengthFieldSize(kv.key.length)) + numberFieldSize(kv.version);
+  size += numberFieldSize(kv.createRevision) + numberFieldSize(kv.modRevision);
+  return size + (hasValue ? bytesFieldSize(kv.value) : 0) + (hasLease ? bigFieldSize(kv.lease) : 0);
+}
+
+/** Like `writeKeyValue`, but can omit the value and the lease. */
+export function writeVersion(
+  buffer: Uint8Array,
+  at: number,
+  kv: Version,
+  hasValue: boolean,
+  hasLease: boolean,
+): number {
+  if (kv.key.length > 0) at = writeBinaryKey(buffer, writeLength(buffer, at, 0x0a, kv.key.length), kv.key);
+  at = writeNumberField(buffer, at, 0x10, kv.createRevision);
+  at = writeNumberField(buffer, at, 0x18, kv.modRevision);
+  at = writeNumberField(buffer, at, 0x20, kv.version);
+  if (hasValue) at = writeBytesField(buffer, at, 0x2a, kv.value);
+  return hasLease ? writeBigField(buffer, at, 0x30, kv.lease) : at;
 }
 
 /** Writes the fields that precede the value. */

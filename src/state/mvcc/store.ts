@@ -41,8 +41,11 @@ import { metaRowAfter, readMeta } from "./read/meta.ts";
 import {
   type Batches,
   type BatchOptions,
+  type CollectedRange,
   collectRange,
+  defaultBatches,
   type Meter,
+  measureRange,
   type RangeTotals,
   readRange,
   readRevision,
@@ -195,11 +198,15 @@ export class MvccStore {
   }
 
   /**
-   * Evaluates a complete Range. Safe against writes and compactions between its steps.
+   * Evaluates a complete Range with `collectRange`. Safe against writes and compactions between its steps.
    * @throws EtcdError ErrCompacted or ErrFutureRev.
    */
-  range(request: RangeRequest): Steps<EncodedRange & { readonly revision: Revision }> {
-    return this.#read(request.revision, (view) => collectRange(view, request));
+  range(
+    request: RangeRequest,
+    options = defaultBatches,
+    bytesMax?: number,
+  ): Steps<CollectedRange & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => collectRange(view, request, options, bytesMax));
   }
 
   /** Like `range`, but yields the rows as they are read. The rows of large ranges are cached (see `evictUnusedRows`). */
@@ -209,6 +216,13 @@ export class MvccStore {
     isStreamed = false,
   ): Batches<RangeTotals & { readonly revision: Revision }> {
     return this.#read(request.revision, (view) => readRange(view, request, options), isStreamed);
+  }
+
+  /** Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or `countOnly`. */
+  measureRange(
+    request: RangeRequest,
+  ): Steps<Omit<EncodedRange, "batches"> & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => measureRange(view, request));
   }
 
   /** The size of the row cache in bytes. */

@@ -19,6 +19,7 @@
  * Map keys. See `lib/binary-key.ts`.
  */
 
+import type { Arena } from "../../lib/arena.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { BackendCorruptError } from "./errors.ts";
 
@@ -158,6 +159,10 @@ export interface ScanPartOptions extends ScanOptions {
    * `atRevision`. Bounds the duration of a call. Default: 5,000.
    */
   readonly visits?: number;
+  /** The backend may place values here. */
+  readonly arena?: Arena | undefined;
+  /** Only the lengths of the values are needed, so the backend may leave those in `arena` unread. */
+  readonly lengthsOnly?: boolean | undefined;
 }
 
 export interface ScanPart {

@@ -15,7 +15,12 @@ import type { RangeSize } from "../../../server/metrics/read-times.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../../state/auth/permission.ts";
 import { checkRange } from "../../../state/mvcc/check/check-request.ts";
-import { defaultBatches, hasRevisionFilters, isKeyOrdered } from "../../../state/mvcc/read/range.ts";
+import {
+  type BatchOptions,
+  defaultBatches,
+  hasRevisionFilters,
+  isKeyOrdered,
+} from "../../../state/mvcc/read/range.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/grpc.ts";
@@ -24,8 +29,6 @@ import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** Return value of an aborted read. */
-const abortedResult = { count: 0, more: false, revision: 0 as Revision };
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
 /** A get of a larger value is sent so that it can be read again. */
@@ -202,41 +205,29 @@ interface EncodedResponse {
   readonly revision: Revision;
 }
 
-/** Reads and encodes a range. Once the rows exceed `keptBytesMax`, they are only measured. */
+/** Reads and encodes a range. If the rows exceed `keptBytesMax`, it drops them and only measures the range. */
 function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
   caller: Caller | undefined,
   { keptBytesMax, reservation }: { readonly keptBytesMax: number; readonly reservation: ReadReservation },
 ): Steps<EncodedResponse> {
-  let rows = 0;
-  let bytes = 0;
-  let batches: Uint8Array[] | undefined = [];
   const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
-  const read = server.store.rangeBatches(request, { ...sizes, meter: (added) => reservation.add(added) });
-  try {
-    for (;;) {
-      const batch = read.next();
-      if (batch.done) {
-        checkNotStale(server, caller);
-        // The read may have started later than the call, so the header uses the revision that was read.
-        const { revision } = batch.value;
-        const [head, tail] = [encodeHeader(server.headerAt(revision)), encodeRangeEnd(batch.value)];
-        return { head, batches, tail, rows, bytes: head.length + bytes + tail.length, revision };
-      }
-      if (batch.value) {
-        const { length } = batch.value.bytes;
-        rows += batch.value.rows;
-        bytes += length;
-        batches?.push(batch.value.bytes);
-        if (batches !== undefined) reservation.add(bytes > keptBytesMax ? length - bytes : length);
-        if (bytes > keptBytesMax) batches = undefined;
-      }
-      yield undefined;
-    }
-  } finally {
-    read.return(abortedResult);
-  }
+  const meter = (bytes: number) => reservation.add(bytes);
+  const kept = yield* rowsWithin(server, request, { ...sizes, meter }, keptBytesMax);
+  const range = kept ?? (yield* server.store.measureRange(request));
+  checkNotStale(server, caller);
+  // The read may have started later than the call, so the header uses the revision that was read.
+  const { rows, bytes, revision } = range;
+  const [head, tail] = [encodeHeader(server.headerAt(revision)), encodeRangeEnd(range)];
+  return { head, batches: kept?.batches, tail, rows, bytes: head.length + bytes + tail.length, revision };
+}
+
+function* rowsWithin(server: RpcServer, request: RangeRequest, options: BatchOptions, bytesMax: number) {
+  const range = yield* server.store.range(request, options, bytesMax);
+  if (!range.isTruncated) return range;
+  options.meter?.(-range.bytes);
+  return undefined;
 }
 
 /** Produces `response` again, in small batches. The result does not keep the response's rows alive. */

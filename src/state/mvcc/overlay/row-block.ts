@@ -1,22 +1,14 @@
 /** Consecutive rows, encoded as the `kvs` fields of a RangeResponse. */
 
-import { decodeKeyValue } from "../../../codec/key-value.ts";
+import { decodeKeyValue, versionSize, writeVersion } from "../../../codec/key-value.ts";
 import { Reader } from "../../../codec/protowire-read.ts";
-import {
-  bigFieldSize,
-  bytesFieldSize,
-  checkFilled,
-  lengthFieldSize,
-  numberFieldSize,
-  writeBigField,
-  writeBytesField,
-  writeLength,
-  writeNumberField,
-} from "../../../codec/protowire-write.ts";
-import { toBinaryKey, writeBinaryKey } from "../../../lib/binary-key.ts";
+import { checkFilled, lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import type { BinaryKey, Version } from "../../../storage/backend/backend.ts";
+
+const kvsTag = 0x12;
 
 export interface EncodedRows {
   readonly rows: number;
@@ -37,30 +29,22 @@ export class RowBlock implements EncodedRows {
     this.bytes = bytes;
   }
 
-  /** Encodes live versions as mvccpb.KeyValue. */
+  /** Returns the size that `of` would have, in bytes. */
+  static sizeOf(rows: readonly Version[], hasValues: boolean, hasLeases: boolean): number {
+    let bytes = 0;
+    for (let i = 0; i < rows.length; i++)
+      bytes += lengthFieldSize(versionSize(rows[i]!, hasValues, hasLeases));
+    return bytes;
+  }
+
+  /** Encodes live versions. */
   static of(rows: readonly Version[], hasValues = true, hasLeases = true): RowBlock {
-    const sizes: number[] = [];
-    let total = 0;
-    for (let i = 0; i < rows.length; i++) {
-      const { key, createRevision, modRevision, version, value, lease } = rows[i]!;
-      let size = lengthFieldSize(key.length) + numberFieldSize(version);
-      size += numberFieldSize(createRevision) + numberFieldSize(modRevision);
-      if (hasValues) size += bytesFieldSize(value);
-      if (hasLeases) size += bigFieldSize(lease);
-      sizes.push(size);
-      total += lengthFieldSize(size);
-    }
-    const bytes = new Uint8Array(total);
+    const bytes = new Uint8Array(RowBlock.sizeOf(rows, hasValues, hasLeases));
     let at = 0;
     for (let i = 0; i < rows.length; i++) {
-      const { key, createRevision, modRevision, version, value, lease } = rows[i]!;
-      at = writeLength(bytes, at, 0x12, sizes[i]!);
-      at = writeBinaryKey(bytes, writeLength(bytes, at, 0x0a, key.length), key);
-      at = writeNumberField(bytes, at, 0x10, createRevision);
-      at = writeNumberField(bytes, at, 0x18, modRevision);
-      at = writeNumberField(bytes, at, 0x20, version);
-      if (hasValues) at = writeBytesField(bytes, at, 0x2a, value);
-      if (hasLeases) at = writeBigField(bytes, at, 0x30, lease);
+      const row = rows[i]!;
+      at = writeLength(bytes, at, kvsTag, versionSize(row, hasValues, hasLeases));
+      at = writeVersion(bytes, at, row, hasValues, hasLeases);
     }
     return new RowBlock(rows.length, checkFilled(bytes, at));
   }

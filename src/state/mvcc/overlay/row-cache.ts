@@ -22,7 +22,7 @@ const blocksMax = 16_384;
  * A block with more pending changes than this is evicted, because it is written more often than it is read.
  */
 const changesMax = 64;
-const grownBytesMax = 64 * 1024;
+const grownBytesMax = 128 * 1024;
 /** The number of recent changes kept to check whether rows that were just read are still current. */
 const recentMax = 4096;
 /**

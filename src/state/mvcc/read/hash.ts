@@ -8,9 +8,10 @@
  */
 
 import { errors } from "../../../codec/errors/table.ts";
-import { keyValueSize, writeKeyValue } from "../../../codec/key-value.ts";
+import { versionSize, writeVersion } from "../../../codec/key-value.ts";
 import { writeBigField, writeLength } from "../../../codec/protowire-write.ts";
 import { fromBinaryKey } from "../../../lib/binary-key.ts";
+import { noBytes } from "../../../lib/bytes.ts";
 import { combineCrc32c, crc32c, crc32cOfView } from "../../../lib/crc32c.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import { noLease } from "../../../lib/ids.ts";
@@ -24,7 +25,6 @@ import type {
   Version,
 } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
-import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
 import type { RevisionHash } from "../types.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { readMeta } from "./meta.ts";
@@ -226,24 +226,19 @@ class Hasher {
 
   #add(version: DigestedVersion): void {
     if (!this.#isIncluded(version)) return;
-    const isTombstone = version.version === 0;
-    const keyBytes = keyBytesOf(version);
     // No client can write the empty key. It marks a bumped revision, for which etcd stores an empty KeyValue.
-    const isBare = isTombstone || keyBytes.length === 0;
-    const kv = isBare ? bareKeyValue(keyBytes) : toKeyValue(version, keyBytes);
-    const size = revisionBytesMax + keyValueSize(kv) + valuePrefixBytesMax;
+    const isBare = version.version === 0 || version.key === "";
+    const kv = isBare ? bareKeyValue(version.key) : version;
+    const size = revisionBytesMax + versionSize(kv, true, true) + valuePrefixBytesMax;
     if (this.#batchEnd + size > this.#batch.length) this.#sum();
     if (size > this.#batch.length) {
       this.#batch = new Uint8Array(size * 2);
       this.#batchView = new DataView(this.#batch.buffer);
     }
     const valueAt = writeRevision(this.#batchView, this.#batchEnd, version);
-    if (version.digest === undefined || isBare) {
-      this.#batchEnd = writeKeyValue(this.#batch, valueAt, kv);
-    } else {
-      this.#batchEnd = writeKeyValue(this.#batch, valueAt, { ...kv, lease: noLease });
-      this.#addValueAndLease(version.digest, version.lease);
-    }
+    const digest = isBare ? undefined : version.digest;
+    this.#batchEnd = writeVersion(this.#batch, valueAt, kv, true, digest === undefined);
+    if (digest !== undefined) this.#addValueAndLease(digest, version.lease);
   }
 
   /** Adds the last two fields of a KeyValue. */
@@ -277,8 +272,8 @@ function isLatest(view: ReadView, version: Version): boolean {
   return latest?.modRevision === version.modRevision && latest.sub === version.sub;
 }
 
-function bareKeyValue(key: Uint8Array) {
-  return { key, createRevision: 0, modRevision: 0, version: 0, value: new Uint8Array(0), lease: noLease };
+function bareKeyValue(key: BinaryKey) {
+  return { key, createRevision: 0, modRevision: 0, version: 0, value: noBytes, lease: noLease };
 }
 
 /** The tags of `value` and `lease` in a KeyValue. */

@@ -5,6 +5,7 @@
  * The backend does not return deleted keys, and the memtables' indexes skip them. Only the backend rows that the
  * overlay has deleted are read and discarded.
  */
+import { Arena } from "../../../lib/arena.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { ChainCursor } from "../overlay/chain-index.ts";
 import type { KeyChain } from "../overlay/memtable.ts";
@@ -30,6 +31,10 @@ export interface MergedScanOptions {
   readonly filter?: ((row: Version) => boolean) | undefined;
   /** The size of the caller's batches. A paused scan holds what it has read, so small batches make it read less ahead. */
   readonly bytes?: number;
+  /** The caller no longer uses the values in an array once it passes another one to `fill`, so their memory is reused. */
+  readonly reusesValues?: boolean;
+  /** With `reusesValues`: only the lengths of the values are needed, so their content may be arbitrary. */
+  readonly lengthsOnly?: boolean;
 }
 
 export class MergedScan {
@@ -37,7 +42,7 @@ export class MergedScan {
   done = false;
   /** The number of rows so far, including those that the filter rejected. */
   liveKeys = 0;
-  readonly #filter: MergedScanOptions["filter"];
+  readonly #options: MergedScanOptions;
   readonly #view: ReadView;
   readonly #descending: boolean;
   readonly #keysOnly: boolean;
@@ -49,15 +54,20 @@ export class MergedScan {
   #nextRow = 0;
   #readRows: number;
   readonly #readBytes: number;
+  /** With `reusesValues`, the memory of the last two backend reads, the latest first. */
+  #arenas: [Arena, Arena] | undefined;
+  /** The array that held rows of the earlier read when the latest one started. */
+  #filling: Version[] | undefined;
 
   constructor(view: ReadView, span: KeySpan, options: MergedScanOptions = {}) {
     this.#view = view;
-    this.#filter = options.filter;
+    this.#options = options;
     this.#descending = options.descending ?? false;
     this.#keysOnly = options.keysOnly ?? false;
     this.#readRows = Math.max(1, Math.min(options.expectedRows ?? keysPerStep, keysPerStep));
     this.#readBytes = Math.min(options.bytes ?? backendReadBytes, backendReadBytes);
     this.#rest = span;
+    if (options.reusesValues) this.#arenas = [new Arena(), new Arena()];
   }
 
   /**
@@ -73,7 +83,7 @@ export class MergedScan {
       let row = this.#nextRow < this.#rows.length ? this.#rows[this.#nextRow] : undefined;
       if (row === undefined && this.#rest !== undefined) {
         if (reads++ === readsPerStep) break;
-        this.#readBackend(this.#rest);
+        this.#readBackend(this.#rest, this.#arenaFor(into));
         // A seek among very long keys reads several of them in full, which uses up the step.
         if ((this.#rows.at(-1)?.key.length ?? 0) > longKeyBytes) reads = readsPerStep;
         continue;
@@ -89,7 +99,7 @@ export class MergedScan {
       const version = touchesOverlay ? (this.#takeOverlay(key) ?? row) : row;
       if (version === undefined || version.version === 0) continue;
       this.liveKeys++;
-      if (this.#filter?.(version) === false) continue;
+      if (this.#options.filter?.(version) === false) continue;
       into.push(version);
       bytes += key.length + (this.#keysOnly ? 0 : version.value.length) + rowOverheadBytes;
     }
@@ -125,8 +135,18 @@ export class MergedScan {
     return this.#descending ? key > other : key < other;
   }
 
+  #arenaFor(into: Version[]): Arena | undefined {
+    if (this.#arenas === undefined) return undefined;
+    const [latest, earlier] = this.#arenas;
+    const arena = into === this.#filling ? new Arena() : earlier;
+    arena.reset();
+    this.#arenas = [arena, latest];
+    this.#filling = into.length > 0 ? into : undefined;
+    return arena;
+  }
+
   /** Reads the next rows of `rest`. */
-  #readBackend(rest: KeySpan): void {
+  #readBackend(rest: KeySpan, arena: Arena | undefined): void {
     const view = this.#view;
     if (view.touchesOverlay && this.#active === undefined) this.#openCursors(rest);
     const part = view.backend.scanPart(rest, {
@@ -136,6 +156,8 @@ export class MergedScan {
       visits: backendVisits,
       descending: this.#descending,
       keysOnly: this.#keysOnly,
+      arena,
+      lengthsOnly: this.#options.lengthsOnly,
     });
     this.#rows = part.rows;
     this.#nextRow = 0;

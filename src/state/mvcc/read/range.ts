@@ -28,7 +28,7 @@ export interface BatchOptions {
   readonly meter?: Meter | undefined;
 }
 
-export const defaultBatches: BatchOptions = { rows: 256, bytes: 64 * 1024 };
+export const defaultBatches: BatchOptions = { rows: 256, bytes: 128 * 1024 };
 
 export type RangeTotals = Pick<EncodedRange, "count" | "more">;
 
@@ -102,17 +102,17 @@ export function readRange(
   return (isKeyOrdered(request) ? inKeyOrder : inOtherOrder)(view, request, span, options);
 }
 
-/**
- * Reads a complete range, and reports its size to `meter`. If the rows exceed `bytesMax`, it omits the batch that does
- * and all later ones, and sets `isTruncated`.
- */
+/** If `isTruncated` is set, `batches` lacks the batch that exceeded the size limit and all later ones, and `count` is 0. */
+export type CollectedRange = EncodedRange & { readonly isTruncated?: true };
+
+/** Reads a range up to `bytesMax` bytes. The meter also counts the returned rows. */
 export function* collectRange(
   view: ReadView,
   request: RangeRequest,
-  meter?: Meter,
+  options: BatchOptions,
   bytesMax = Number.POSITIVE_INFINITY,
-): Steps<EncodedRange & { readonly isTruncated?: true }> {
-  const read = readRange(view, request, { ...defaultBatches, meter });
+): Steps<CollectedRange> {
+  const read = readRange(view, request, options);
   const batches: Uint8Array[] = [];
   let rows = 0;
   let bytes = 0;
@@ -120,18 +120,40 @@ export function* collectRange(
     const { done, value } = read.next();
     if (done) return { batches, rows, bytes, count: value.count, more: value.more };
     if (value !== undefined) {
-      if (bytes + value.bytes.length > bytesMax) break;
+      if (bytes + value.bytes.length > bytesMax)
+        return { batches, rows, bytes, count: 0, more: true, isTruncated: true };
       batches.push(value.bytes);
       rows += value.rows;
       bytes += value.bytes.length;
-      meter?.(value.bytes.length);
+      options.meter?.(value.bytes.length);
     }
     if (value !== undefined && bytes < pauseAtBytes) continue;
     pauseAtBytes = bytes + bytesPerPause;
     yield;
   }
-  const { count } = yield* collectRange(view, { ...request, countOnly: true });
-  return { batches, rows, bytes, count, more: true, isTruncated: true };
+}
+
+/** Returns the totals and the size of a range in ascending key order without filters. It does not read large values. */
+export function* measureRange(view: ReadView, request: RangeRequest): Steps<Omit<EncodedRange, "batches">> {
+  const { keysOnly } = request;
+  const span = spanOfRequest(request);
+  const limit = limitOf(request);
+  const scan = new MergedScan(view, span, {
+    keysOnly,
+    reusesValues: true,
+    lengthsOnly: true,
+    bytes: defaultBatches.bytes,
+  });
+  let rows = 0;
+  let bytes = 0;
+  for (; !scan.done && rows < limit; yield) {
+    const found: Version[] = [];
+    scan.fill(found, limit - rows, defaultBatches.bytes);
+    rows += found.length;
+    bytes += RowBlock.sizeOf(found, !keysOnly, !keysOnly);
+  }
+  const count = rows < limit ? rows : yield* countLive(view, span);
+  return { rows, bytes, count, more: count > rows };
 }
 
 function* oneKey(view: ReadView, request: RangeRequest): Batches<RangeTotals> {
@@ -162,7 +184,14 @@ function* inKeyOrder(
     rows = yield* throughCache(view, request, span, options);
   else {
     const expectedRows = filter === undefined ? limit : undefined;
-    const scan = new MergedScan(view, span, { descending, keysOnly, filter, expectedRows, ...options });
+    const scan = new MergedScan(view, span, {
+      descending,
+      keysOnly,
+      filter,
+      expectedRows,
+      bytes: options.bytes,
+      reusesValues: true,
+    });
     rows = yield* scanRows(scan, limit, options, (found) => encode(request, found));
     if (filter !== undefined) {
       const more = (yield* gather(scan, 1)).length > 0;
@@ -190,7 +219,11 @@ function* throughCache(
     const isLast = found.to === undefined || (span.to !== undefined && span.to <= found.to);
     const to = isLast ? span.to : found.to;
     if (found.block === undefined) {
-      const scan = new MergedScan(view, { from, to }, { expectedRows: limit - rows, ...options });
+      const scan = new MergedScan(
+        view,
+        { from, to },
+        { expectedRows: limit - rows, bytes: options.bytes, reusesValues: true },
+      );
       let scanned = 0;
       rows += yield* scanRows(scan, limit - rows, options, (versions) => {
         const block = encode(request, versions);
@@ -210,6 +243,8 @@ function* throughCache(
       const end = Math.min(to === found.to ? block.rows : block.rowAt(to!), first + limit - rows);
       if (end > first) yield { rows: end - first, bytes: block.slice(first, end) };
       rows += end - first;
+      // The cache may have had to undo later changes.
+      if (view.revision < view.layers.revision) yield;
     }
     if (isLast) break;
     from = to!;

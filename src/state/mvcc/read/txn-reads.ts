@@ -10,7 +10,14 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import { rowOverheadBytes } from "./merged-scan.ts";
-import { collectRange, type Meter, readRevision, spanOfRequest } from "./range.ts";
+import {
+  type BatchOptions,
+  collectRange,
+  defaultBatches,
+  type Meter,
+  readRevision,
+  spanOfRequest,
+} from "./range.ts";
 import type { ReadView } from "./read-view.ts";
 
 /** The limit on the encoded key-value pairs of one response. */
@@ -18,7 +25,7 @@ export const txnResponseBytesMax = 128 * 1024 * 1024;
 
 export class TxnReads {
   readonly #compacted: Revision;
-  readonly #meter: Meter | undefined;
+  readonly #options: BatchOptions;
   readonly #mayReject: boolean;
   #remainingBytes: number;
 
@@ -26,7 +33,7 @@ export class TxnReads {
     this.#compacted = compacted;
     this.#remainingBytes = bytesMax;
     this.#mayReject = mayReject;
-    this.#meter = meter;
+    this.#options = meter === undefined ? defaultBatches : { ...defaultBatches, meter };
   }
 
   /** Creates a reader for use outside apply. Its reads throw ResourceExhausted at the limit. */
@@ -44,10 +51,13 @@ export class TxnReads {
 
   *range(view: ReadView, request: RangeRequest): Steps<EncodedRange> {
     const revision = readRevision(request.revision, view.revision, this.#compacted);
-    const range = yield* collectRange(view.at(revision), request, this.#meter, this.#remainingBytes);
-    if (range.isTruncated && this.#mayReject) throw txnResponseTooLarge();
+    view = view.at(revision);
+    const range = yield* collectRange(view, request, this.#options, this.#remainingBytes);
     this.#remainingBytes -= range.bytes;
-    return range;
+    if (!range.isTruncated) return range;
+    if (this.#mayReject) throw txnResponseTooLarge();
+    const { count } = yield* collectRange(view, { ...request, countOnly: true }, this.#options);
+    return { ...range, count };
   }
 
   /**

@@ -123,7 +123,7 @@ export class ScanReader {
         past++;
         keys.push({ key, newer: row });
       } else {
-        const value = keysOnly ? noBytes : this.#values.valueOf(row);
+        const value = keysOnly ? noBytes : this.#valueOf(row, options);
         size += key.length + value.length;
         keys.push(versionFrom(row, key, value));
       }
@@ -133,6 +133,12 @@ export class ScanReader {
     }
     if (last) this.#cur.verifyAround(descending ? last : justAbove(last));
     return { keys, rest: undefined, isResolved: past === 0 };
+  }
+
+  #valueOf(row: LogRow, { arena, lengthsOnly }: ScanPartOptions): Uint8Array {
+    if (lengthsOnly && arena && typeof row.value === "string")
+      return arena.allocate(Number.parseInt(row.value, 10));
+    return this.#values.valueOf(row, arena);
   }
 
   /** Adds the keys that were deleted after the requested revision. The part may become shorter. */

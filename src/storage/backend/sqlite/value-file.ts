@@ -8,6 +8,7 @@
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
+import type { Arena } from "../../../lib/arena.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
 import type { ValueDigest } from "../backend.ts";
@@ -77,11 +78,11 @@ export class ValueReader {
    * Returns the value of a row that has passed its checksums.
    * @throws BackendCorruptError if the value file does not return that value; BackendIoError if it cannot be opened.
    */
-  valueOf({ seq, value }: Pick<LogRow, "seq" | "value">): Uint8Array {
+  valueOf({ seq, value }: Pick<LogRow, "seq" | "value">, arena?: Arena): Uint8Array {
     if (typeof value !== "string") return value;
     const reference = parseReference(value);
     noteGarbage(reference.valueBytes);
-    const bytes = new Uint8Array(reference.valueBytes);
+    const bytes = arena?.allocate(reference.valueBytes) ?? new Uint8Array(reference.valueBytes);
     if (this.read(reference.extents, bytes) && crc32(bytes) === reference.crc32) return bytes;
     throw new BackendCorruptError(this.#path, `row ${seq} of log`, "a value fails its checksum");
   }
