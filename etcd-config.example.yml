@@ -129,6 +129,10 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
+# What a new cluster does if the target has a backup. Default: restore with 'auto', wait for a single member, else
+# ignore. (etclite only)
+backup-on-empty: 'default'
+
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)
 backup-delay: '10s'
 

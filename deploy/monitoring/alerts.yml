@@ -79,6 +79,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The latest recovery point is {{ $value | humanizeDuration }} old. Later writes are not backed up." }
+      - alert: BackupTargetShared
+        expr: increase(etclite_backup_other_writers_total[1d]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "Another cluster writes to the backup target of {{ $labels.instance }}. It may be the one that this cluster replaced." }
+      - alert: RestoredFromBackup
+        expr: time() - max_over_time(etclite_restored_timestamp_seconds[1d]) < 86400
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has restored the backup onto an empty disk. The last writes before the failure may be lost." }
   # These fire only for members with --shared-log. See docs/operations/shared-log.md.
   - name: etclite-shared-log
     rules:

@@ -106,6 +106,14 @@ describe("the catalog", () => {
     }
   });
 
+  it("does not restore a later cluster for an earlier time because its clock was not set", async () => {
+    const backup = new TestBackup();
+    const source = backup.timeline({}, "snapshot 10", "entries 11-20");
+    backup.timeline({ restoredFrom: link(source, 20), log: "b" }, `snapshot 21 @${-year}`);
+    assert.equal(await backup.plan({}), "21");
+    await assert.rejects(backup.plan(time(15)), /separate histories/);
+  });
+
   it("orders by log position when the clock was wrong", async () => {
     for (const wrong of [year, -year]) {
       const backup = new TestBackup();

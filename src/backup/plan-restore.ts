@@ -113,7 +113,11 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
       `the backup starts at ${timeText({ atMs: firstMs })}, after ${timeText({ atMs })}`,
     );
   }
-  const history = onlyOne(withoutSuperseded(started));
+  // A history that continued after `atMs` was not replaced by then. Its successor's labels come from a clock that was not set yet.
+  const current = withoutSuperseded(started);
+  const history = onlyOne(
+    started.filter((one) => current.includes(one) || one.windows.at(-1)!.to.atMs > atMs),
+  );
   const anchor = pointsOf(history)
     .filter((point) => point.atMs <= atMs)
     .reduce((best, point) => (point.atMs >= best.atMs ? point : best));

@@ -16,6 +16,8 @@ export interface TimelineInfo {
   readonly memberId: string;
   readonly memberName: string;
   readonly host?: string | undefined;
+  /** A digest of `--initial-cluster-token`. Unlike the cluster ID, it survives a new bootstrap. */
+  readonly tokenDigest?: string | undefined;
   /** Unix milliseconds. */
   readonly beginMs: number;
   /** The timeline whose history this one continues after `index`. Undefined for the first timeline of a history. */
@@ -24,7 +26,7 @@ export interface TimelineInfo {
   readonly grandparent?: TimelineLink | undefined;
   /** The writer could not continue the parent's entries and started with a snapshot. */
   readonly followsGap?: boolean | undefined;
-  /** The end of the history from which `utl restore` created this cluster. */
+  /** The end of the history from which a restore created this cluster. */
   readonly restoredFrom?: TimelineLink | undefined;
   /** The key that encrypts the timeline's other files (keys.ts). Undefined if they are not encrypted. */
   readonly keyId?: string | undefined;
@@ -91,6 +93,7 @@ function decode(text: string): TimelineInfo | undefined {
     memberId,
     memberName,
     host: typeof host === "string" ? host : undefined,
+    tokenDigest: typeof fields["tokenDigest"] === "string" ? fields["tokenDigest"] : undefined,
     beginMs,
     parent,
     grandparent: linkFromJson(fields["grandparent"]),

@@ -5,7 +5,7 @@
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import type { HostNames } from "../lib/host-names.ts";
-import { type Config, ConfigError } from "./config.ts";
+import { type Config, ConfigError, type Settings } from "./config.ts";
 
 /** Sorted peer URLs by member name. */
 export type InitialCluster = ReadonlyMap<string, readonly EtcdUrl[]>;
@@ -36,6 +36,19 @@ export function parseInitialCluster(text: string): InitialCluster {
   }
   for (const urls of byName.values()) urls.sort(byHref);
   return byName;
+}
+
+/**
+ * What a member without data does about an existing backup. Several members with `new` bootstrap without agreeing first, so none of
+ * them could restore for all.
+ */
+export function backupOnEmptyOf(settings: Settings): "restore" | "wait" | "ignore" {
+  const { backupOnEmpty: value, initialClusterState: state } = settings;
+  if (settings.backupTo === "" || settings.sharedLog !== "" || state === "existing") return "ignore";
+  if (state === "auto") return value === "default" ? "restore" : value;
+  const names = new Set(settings.initialCluster.split(",").map((pair) => pair.split("=")[0]));
+  if (names.size > 1 || settings.initialCluster === "") return "ignore";
+  return value === "default" ? "wait" : value;
 }
 
 /** Formats a cluster as sorted `name=URL` pairs, the form that etcd displays and compares. */

@@ -5,6 +5,7 @@
 import { formatGoDuration, parseGoDuration } from "../lib/go-duration.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
+import { backupOnEmptyOf } from "./bootstrap.ts";
 import { checkUrls } from "./check-urls.ts";
 import { cipherSuites } from "./cipher-suites.ts";
 import {
@@ -211,6 +212,14 @@ function checkBackup(settings: Settings): void {
       "--backup-to requires a WAL, which --storage-backend=memory does not have",
       "backupTo",
       "storageBackend",
+    );
+  }
+  const { backupOnEmpty } = settings;
+  const isJoining = settings.initialClusterState === "existing" && settings.sharedLog === "";
+  if (backupOnEmpty !== "default" && backupOnEmpty !== backupOnEmptyOf(settings) && !isJoining) {
+    throw configError(
+      `--backup-on-empty=${backupOnEmpty} requires --backup-to, no --shared-log, and a single member or --initial-cluster-state=auto`,
+      "backupOnEmpty",
     );
   }
   const intervals = ["backupDelayMs", "backupSnapshotIntervalMs", "backupRetentionMs"] as const;

@@ -62,6 +62,7 @@ const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   enableLogRotation: { logOutputs: ["a.log"] },
   rootPasswordFile: { enableAuthorization: true },
   sharedLogPasswordFile: { sharedLog: "postgres://db/etcd" },
+  backupOnEmpty: { backupTo: "backups" },
   initialCluster: {},
 };
 

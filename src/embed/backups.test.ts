@@ -17,6 +17,18 @@ describe("--backup-to", () => {
     for (const [args, input] of wrong) assert.equal((await loadInvalid({ args })).error, input);
   });
 
+  it("rejects --backup-on-empty where no member could act for the cluster", async () => {
+    const several = "--initial-cluster=default=http://localhost:2380,b=http://localhost:2381";
+    for (const flags of [
+      [],
+      ["--backup-to=b", several],
+      ["--backup-to=b", "--shared-log=postgres://db/etcd"],
+    ]) {
+      const { error } = await loadInvalid({ args: ["--backup-on-empty=wait", ...flags] });
+      assert.match(String(error), /^--backup-on-empty=wait requires --backup-to/);
+    }
+  });
+
   it("detects a target inside the data directory", () => {
     const targets = {
       "/data/backups": true,

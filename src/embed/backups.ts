@@ -17,6 +17,7 @@ import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { randomU32 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
+import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { PeerPort } from "./peer-port.ts";
@@ -28,7 +29,15 @@ export interface Backups extends BackupSource {
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
+/** A restore that this process has made. */
+export interface AutomaticRestore {
+  readonly monotonicMs: number;
+  /** For the audit log. */
+  readonly details: object;
+}
+
 interface BackedUp {
+  readonly restored?: AutomaticRestore | undefined;
   readonly server: EtcdServer;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -87,10 +96,19 @@ async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"
   return responses.flatMap((response) => (response.status === "fulfilled" ? response.value : []));
 }
 
+/** The metadata that every timeline of this member has. */
+export const timelineSettingsOf = (config: Config) => ({
+  memberName: config.name,
+  host: hostname(),
+  tokenDigest: tokenDigest("backup", config.initialClusterToken),
+  retentionMs: config.backupRetentionMs,
+  snapshotIntervalMs: config.backupSnapshotIntervalMs,
+});
+
 async function startWriter(
   config: Config,
   target: EncryptedTarget,
-  { server, logger, metrics, peerPort }: BackedUp,
+  { server, logger, metrics, peerPort, restored }: BackedUp,
 ): Promise<BackupWriter> {
   if (isInDataDir(config)) {
     logger
@@ -132,12 +150,19 @@ async function startWriter(
     ),
     checkpoint: textFileAt(join(resolve(config.dataDir), "member", checkpointFileName)),
     peerCheckpoints: () => peerCheckpoints(server, peerPort),
-    member: { clusterId, memberId, memberName: config.name, host: hostname() },
+    member: { clusterId, memberId, ...timelineSettingsOf(config) },
     clock: systemClock,
     logger: logger.at("backup"),
     metrics: createBackupMetrics(metrics),
     random: randomU32,
   });
   registerProgress(metrics, () => writer.progress);
+  metrics.observed(
+    "gauge",
+    "etclite_restored_timestamp_seconds",
+    "Unix time at which this process restored the backup by itself; 0 if it has not.",
+    // The clock of a new host may have been set since.
+    () => (restored ? (systemClock.wallMs() - systemClock.monotonicMs() + restored.monotonicMs) / 1000 : 0),
+  );
   return writer;
 }

@@ -30,7 +30,7 @@ import type { Redirect } from "../transport/http1/dial.ts";
 import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
 import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
-import type { Backups } from "./backups.ts";
+import type { AutomaticRestore, Backups } from "./backups.ts";
 import { createClientHandlers, reportedMetrics } from "./client-handlers.ts";
 import { clusterTokenOf, initialClusterOf } from "./discover.ts";
 import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
@@ -117,14 +117,21 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
     const shared = await (await import("./shared-host.ts")).prepareShared(withMetrics);
     return startOn(withMetrics, shared.data, { shared });
   }
-  if (config.initialClusterState !== "auto")
-    return startOn(options, await openData(config, logger, { volume: options.faults?.volume }));
+  const restorer =
+    config.backupTo === "" ? undefined : (await import("./restore-on-empty.ts")).createRestorer(options);
+  if (config.initialClusterState !== "auto") {
+    const data = await (restorer?.openData() ?? openData(config, logger, { volume: options.faults?.volume }));
+    return startOn(options, data, { restored: restorer?.restored });
+  }
   const { startAuto } = await import("./auto/auto-host.ts");
-  return startAuto(options, (data, auto) => startOn(options, data, { auto }));
+  return startAuto(options, restorer, (data, auto) =>
+    startOn(options, data, { auto, restored: restorer?.restored }),
+  );
 }
 
-/** At most one of the two is set. */
+/** At most one of `auto` and `shared` is set. */
 interface StartMode {
+  readonly restored?: AutomaticRestore | undefined;
   readonly auto?: AutoStart;
   readonly shared?: SharedStart;
 }
@@ -197,6 +204,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const server = await createServer({ ...options, authentication, audit: audit?.log });
   shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
+  if (startup.restored) audit?.log.restored(startup.restored.details);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
   shutdown.defer(() => backupWriter?.stop());
   const monitor = startMonitor(startup, server, peerPort);

@@ -24,7 +24,7 @@ describe("the simulation fails when", () => {
   }
 });
 
-it("foreign clusters, simultaneous starts and unmounted disks are safe with all rules in place", {
+it("foreign clusters, simultaneous starts, unmounted disks and lost sites are safe with all rules in place", {
   timeout: limitMs,
 }, async () => {
   for (let seed = 1; seed <= 6; seed++) for (const simulate of startSimulations) await simulate({ seed });

@@ -4,7 +4,13 @@
  */
 
 import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/replication/raft/auto/protocol.ts";
-import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisks } from "./auto-starts.ts";
+import {
+  foreignCluster,
+  lostSite,
+  type StartSimulation,
+  simultaneousStarts,
+  unmountedDisks,
+} from "./auto-starts.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 import type { AutoInputs } from "./world/sim-auto-host.ts";
 
@@ -72,34 +78,52 @@ function patchStatus(
   return { ...inputs, client: { ...client, status } };
 }
 
+const takeSilenceForEmpty: StartRule["patchAuto"] = (inputs) => ({
+  ...inputs,
+  callers: () => [],
+  client: {
+    ...inputs.client,
+    status: async (urls, caller) => {
+      try {
+        return await inputs.client.status(urls, caller, 100);
+      } catch {
+        const [name] = [...inputs.flags.urlsByName].find(([, known]) => known.join() === urls.join())!;
+        const header = statusHeader({ ...inputs.flags, name });
+        return {
+          kind: "unjoined",
+          ...header,
+          nonce: name,
+          hasData: false,
+          decision: undefined,
+          claim: undefined,
+        };
+      }
+    },
+  },
+});
+
 export const disabledStartRules: readonly StartRule[] = [
   {
     name: "a cluster is bootstrapped although not every member has reported an empty data directory",
     simulate: unmountedDisks,
     found: /a second cluster/,
-    patchAuto: (inputs) => ({
-      ...inputs,
-      callers: () => [],
-      client: {
-        ...inputs.client,
-        status: async (urls, caller) => {
-          try {
-            return await inputs.client.status(urls, caller, 100);
-          } catch {
-            const [name] = [...inputs.flags.urlsByName].find(([, known]) => known.join() === urls.join())!;
-            const header = statusHeader({ ...inputs.flags, name });
-            return {
-              kind: "unjoined",
-              ...header,
-              nonce: name,
-              hasData: false,
-              decision: undefined,
-              claim: undefined,
-            };
-          }
-        },
-      },
-    }),
+    patchAuto: takeSilenceForEmpty,
+  },
+  {
+    name: "a backup is restored although a member does not respond",
+    simulate: lostSite,
+    found: /replaced a member's data/,
+    patchAuto: takeSilenceForEmpty,
+  },
+  {
+    name: "an unreachable backup target counts as empty",
+    simulate: lostSite,
+    found: /empty store is served/,
+    patchAuto: ({ restorer, ...inputs }) => {
+      const isTargetEmpty = () =>
+        restorer!.isTargetEmpty().then((isEmpty) => isEmpty || !restorer!.isReachable());
+      return { ...inputs, restorer: { ...restorer!, isTargetEmpty } };
+    },
   },
   {
     name: "the cluster token is not compared",

@@ -2,10 +2,13 @@
  * Seeded simulations of `--initial-cluster-state auto` with more than one cluster in play, which `Simulation` cannot model because it
  * checks a single history.
  */
+import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../src/lib/prng.ts";
+import { bytesOf, encodeRequest, pathOf } from "../framework/test-client.ts";
 import { Violation } from "./check/violation.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";
 import type { AutoInputs } from "./world/sim-auto-host.ts";
+import { backedUpKey, SimBackup } from "./world/sim-backup.ts";
 import { SimCluster, urlOf } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 
@@ -120,10 +123,75 @@ export const unmountedDisks: StartSimulation = (options) =>
     await cluster.until("the cluster to resume", () => cluster.leader?.server?.cluster.id === id);
   });
 
+/**
+ * One to three members lose all their disks at random times, also during a restore, while the backup target comes and goes. Sometimes one
+ * member keeps its disk and stays down for a while. No cluster may start empty beside a backup, repeat a revision, or replace that member.
+ */
+export const lostSite: StartSimulation = (options) =>
+  simulate(options, 1 + (options.seed % 3), async (cluster, random) => {
+    const { members } = cluster;
+    const [backup, client] = [new SimBackup(random), new ClusterClient(cluster)];
+    for (const member of members) member.auto.backup = backup;
+    const put = encodeRequest(KV.method.put, { key: bytesOf(backedUpKey) });
+    /** The cluster that has the disks, and the last revision that any cluster has served. */
+    let [current, revision] = [0n, 0];
+    let isBackedUp = false;
+    const check = () => {
+      const server = cluster.leader?.server;
+      if (server === undefined) return;
+      if (server.cluster.id !== current && isBackedUp) {
+        if (server.store.revision === 1)
+          throw new Violation("restore", "an empty store is served beside a backup");
+        if (current !== 0n) throw new Violation("restore", "a backup has replaced a member's data");
+        if (server.store.revision <= revision) throw new Violation("restore", "a revision is repeated");
+      }
+      [current, revision] = [server.cluster.id, server.store.revision];
+    };
+    const run = async (ms: number) => {
+      for (let left = ms; left > 0; left -= 50) {
+        await cluster.run(50);
+        check();
+        if (random.chance(backup.isReachable ? 0.02 : 0.05)) backup.isReachable = !backup.isReachable;
+        const { leader } = cluster;
+        if (leader === undefined) continue;
+        void client.network.call(leader, pathOf(KV.method.put), put);
+        if (random.chance(0.2)) backup.upload(leader);
+        isBackedUp ||= !backup.isEmpty;
+      }
+    };
+    cluster.startAll();
+    for (let round = 0; round < 5; round++) {
+      await run(random.below(7_000));
+      const candidate = random.pick(members);
+      const survivor = random.chance(0.5) && candidate.server?.hasLeader ? candidate : undefined;
+      for (const member of members) member.crash("power");
+      if (survivor !== undefined) {
+        for (const member of members.filter((other) => other !== survivor)) {
+          member.loseDisk();
+          member.start();
+        }
+        await run(4_000);
+        survivor.start();
+        await run(2_000);
+        for (const member of members) member.crash("power");
+      }
+      for (const member of members) member.loseDisk();
+      current = 0n;
+      for (const member of members) cluster.events.after(random.below(500), () => member.start());
+      await run(550);
+    }
+    backup.isReachable = true;
+    await cluster.until("all members to be voters", () => {
+      check();
+      return members.every(({ server }) => server?.hasLeader === true && !server.cluster.isLearner);
+    });
+  });
+
 export const startSimulations: readonly StartSimulation[] = [
   foreignCluster,
   simultaneousStarts,
   unmountedDisks,
+  lostSite,
 ];
 
 /**

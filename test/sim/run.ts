@@ -32,7 +32,7 @@ if (values.help) {
   --minutes N     duration (default 1, unless --seeds is given)
   --seed N        first seed (default random)
   --seeds N       number of seeds
-  --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters and simultaneous starts
+  --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters, simultaneous starts and restores
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --keep-going    continue after a failing seed

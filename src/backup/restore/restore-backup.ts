@@ -28,11 +28,20 @@ import type { History } from "../histories.ts";
 import { type Goal, gapAfter, planRestore, type RestorePlan, strandedAfter } from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
+import type { TimelineLink } from "../timeline-file.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 
+/**
+ * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
+ * any that they have seen.
+ */
+export const revisionBump = 1_000_000_000;
+
 interface BackupSource {
   readonly target: BackupTarget;
+  /** The contents of the target, if the caller has listed it. */
+  readonly catalog?: Catalog;
   readonly goal: Goal;
   /** Restore this timeline and its ancestors. Required if several histories contain the recovery point. */
   readonly timeline: string | undefined;
@@ -54,11 +63,23 @@ export interface Restored extends Reached {
   readonly revision: Revision;
 }
 
+/** A complete backend whose data directory has not been published yet. */
+export interface RestoredStore {
+  readonly dir: string;
+  readonly cluster: NewCluster;
+  readonly restoredFrom: TimelineLink;
+}
+
 /**
  * Creates the data directory for a member of a new cluster.
+ * @param startHistory Uploads the store, and resolves with the end of the timeline that the member is to continue.
  * @throws Error with a message for the operator if the backup cannot be restored.
  */
-export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
+export async function restoreBackup(
+  options: BackupRestoreOptions,
+  logger: Logger,
+  startHistory?: (store: RestoredStore) => Promise<TimelineLink>,
+): Promise<Restored> {
   let restored: Restored | undefined;
   await createMemberDir(options, logger, async (dir, createCluster) => {
     let cluster: NewCluster | undefined;
@@ -69,8 +90,10 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
     await syncFiles(dir);
     const { tip, endIndex } = restored.plan.history;
     const restoredFrom = { timeline: tip.id, index: endIndex as RaftIndex };
-    await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom }), {
+    const written = await startHistory?.({ dir, cluster: cluster!, restoredFrom });
+    await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom, written }), {
       mode: 0o600,
+      flush: true,
     });
     return { ...restored.position, cluster: cluster! };
   });
@@ -89,7 +112,7 @@ export async function restoreStore(
   newMembers: (data: string) => readonly MetaChange[] = () => [],
 ): Promise<Restored> {
   const { target, goal } = source;
-  const catalog = await readCatalog(target, { skipSizes: true });
+  const catalog = source.catalog ?? (await readCatalog(target, { skipSizes: true }));
   const plan = planRestore(candidateHistories(catalog, source), goal);
   const path = `${dir}.db`;
   const { snapshot, checksums } = await fetchSnapshot(target, plan, path, logger);
@@ -98,7 +121,10 @@ export async function restoreStore(
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
-    const reached = await applyEntries(target, plan, snapshot, goal, replay);
+    const reached = await applyEntries(target, plan, snapshot, goal, replay).catch(async (error: unknown) => {
+      await replay.abandon();
+      throw error;
+    });
     await replay.finish();
     const { index, revision } = reached.point;
     if (goal.revision !== undefined && revision > goal.revision) {
@@ -169,7 +195,7 @@ async function importSnapshot(file: DatabaseFile, snapshot: SnapshotFile, dir: s
 }
 
 /** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
-async function finalizeBackend(
+export async function finalizeBackend(
   backend: Backend,
   newMembers: readonly MetaChange[],
   bumpRevision: number,

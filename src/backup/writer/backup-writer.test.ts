@@ -266,6 +266,7 @@ describe("BackupWriter", () => {
     await member.clock.advance(3_600_000);
     await member.advance(2000);
     assert.deepEqual([warnings(member), warnings(other)], [["one on there"], ["one on here"]]);
+    assert.equal(member.metric("etclite_backup_other_writers_total"), 1);
   });
 
   it("warns when a server that started on an empty disk has less data than the backup", async () => {

@@ -61,7 +61,7 @@ export interface BackupDependencies {
    * peers on the leader. Never rejects.
    */
   readonly peerCheckpoints: () => Promise<readonly string[]>;
-  readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host">;
+  readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host" | "tokenDigest">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: BackupMetrics;

@@ -61,7 +61,10 @@ export async function findParent(
     // Without a checkpoint, only the entries could show that the history is another cluster's.
     if (lacksKey && (isOwn || own === undefined)) throw badFile;
     if (!isOwn) continue;
-    const unverified = isInLog ? undefined : "the WAL does not reach back to the end of the backup";
+    // The log of an automatically restored cluster starts at the snapshot that the restore uploaded.
+    const startsLog = history.segments.length === 0 && tip.info?.restoredFrom !== undefined;
+    const unverified =
+      isInLog || startsLog ? undefined : "the WAL does not reach back to the end of the backup";
     const resume = badFile?.message ?? unverified ?? (await resumeAfter(deps, history));
     const lastIndex = Math.max(endIndex, tip.parent?.index ?? 0) as RaftIndex;
     const needed = typeof resume === "string" ? [] : [resume.snapshot, ...resume.sources];
@@ -97,7 +100,8 @@ async function recentHistory(
 }
 
 async function resumeAfter({ log }: BackupDependencies, history: History): Promise<FoundParent["resume"]> {
-  const lastIndex = history.segments.reduce((max, { last }) => Math.max(max, last.index), 0);
+  const lastIndex =
+    history.segments.reduce((max, { last }) => Math.max(max, last.index), 0) || history.endIndex;
   const window = history.windows.find(({ to }) => to.index === lastIndex);
   if (window === undefined) return "the latest entries have no snapshot, or entries before them are missing";
   const snapshot = window.snapshots.at(-1)!;

@@ -112,7 +112,7 @@ export class Housekeeper {
   }
 
   #observe({ histories }: Catalog, own: History | undefined): void {
-    const { target, server, clock, logger } = this.#deps;
+    const { target, server, clock, logger, metrics } = this.#deps;
     const previous = this.#observed;
     const since = new Map([...previous.values()].map(({ key, sinceMs }) => [key, sinceMs]));
     this.#observed = new Map();
@@ -129,6 +129,7 @@ export class Housekeeper {
       };
       const [revision, backupRevision] = [server.applied.revision, windows.at(-1)?.to.revision ?? 0];
       if (before !== undefined && endIndex > before.endIndex) {
+        metrics.otherWriters.inc();
         logger.warn(
           "another cluster writes its backup to this target; give each cluster its own target",
           fields,

@@ -17,6 +17,10 @@ export function createBackupMetrics(metrics: Metrics) {
       "etclite_backup_failures_total",
       "Total number of failed uploads and of checks that found the latest recovery point unrestorable.",
     ),
+    otherWriters: metrics.counter(
+      "etclite_backup_other_writers_total",
+      "Total number of times that another cluster was found writing to the backup target.",
+    ),
     snapshots: metrics.counter("etclite_backup_snapshots_total", "Total number of snapshots backed up."),
     entries: metrics.counter("etclite_backup_entries_total", "Total number of Raft entries backed up."),
   };

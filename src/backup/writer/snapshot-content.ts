@@ -12,7 +12,7 @@ export const contentBytes = ({ totalBytes }: DatabaseSnapshot): number => totalB
 
 /** Throws the signal's reason if the server aborts the snapshot. */
 export async function* snapshotContent(
-  server: BackedUpServer,
+  server: Pick<BackedUpServer, "runSteps">,
   snapshot: DatabaseSnapshot,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void, undefined> {

@@ -1,5 +1,5 @@
 /** Continuous backup options, an etclite extension. */
-import { duration, integer, type OptionTable, text } from "../option.ts";
+import { choice, duration, integer, type OptionTable, text } from "../option.ts";
 
 export const backupOptions = {
   /** Empty disables backups. */
@@ -12,6 +12,12 @@ export const backupOptions = {
     default: "",
     isExtension: true,
     help: "File of age identities (see `etclite utl keygen`). The first encrypts the backup, and all of them decrypt it.",
+  }),
+  /** `backupOnEmptyOf` resolves "default". */
+  backupOnEmpty: choice("backup-on-empty", ["default", "restore", "wait", "ignore"], {
+    default: "default",
+    isExtension: true,
+    help: "What a new cluster does if the target has a backup. Default: restore with 'auto', wait for a single member, else ignore.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,

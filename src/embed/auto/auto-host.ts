@@ -19,7 +19,7 @@ import { memoryRecord, RecordFile } from "../../replication/raft/auto/bootstrap-
 import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.ts";
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
-import { type DataDir, openData } from "../../server/datadir/open-data.ts";
+import { type DataDir, isEmptyData, openData } from "../../server/datadir/open-data.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
 import { peerHostCheck } from "../peer-hosts.ts";
@@ -41,6 +41,7 @@ export async function startAuto<T>(
     signal,
     restartCause,
   }: { config: Config; logger: Logger; signal?: AbortSignal | undefined; restartCause?: Error | undefined },
+  restorer: AutoHost<DataDir, T>["restorer"],
   start: (data: DataDir, auto: AutoStart) => Promise<T>,
 ): Promise<T> {
   const log = logger.at("bootstrap");
@@ -62,8 +63,9 @@ export async function startAuto<T>(
     clock: systemClock,
     logger: log,
     isStopped: () => signal?.aborted === true,
+    restorer,
     open: () => openData(config, logger),
-    isEmpty: async ({ stores, hasWal }) => !hasWal && stores.current.position.appliedIndex === 0,
+    isEmpty: async (data) => isEmptyData(data),
     close: (data) => data.close(),
     prepareReplacement: () => checkDiskSpaceForSnapshot(config),
     quarantine: async () =>

@@ -7,11 +7,8 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { recordFileNames } from "../../replication/raft/auto/bootstrap-record.ts";
 import { reserveName } from "../../server/datadir/data-disks.ts";
-import { resolveDataPaths } from "../../server/datadir/data-paths.ts";
+import { quarantinePrefix, resolveDataPaths } from "../../server/datadir/data-paths.ts";
 import { type FreeBytes, freeOnDisk, spareBytes } from "../../server/datadir/import-space.ts";
-
-/** Name prefix of quarantine directories. */
-const quarantinePrefix = "lost-";
 
 /** The files and directories of a member other than its WAL and its bootstrap record. */
 const names = ["store", "store.2", "snapshots"];

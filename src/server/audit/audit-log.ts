@@ -131,6 +131,11 @@ export class AuditLog {
     this.#write(`${callerFields},"request":${JSON.stringify(details)}${outcome}`);
   }
 
+  /** Records that this member has restored the backup by itself. */
+  restored(details: object): void {
+    this.#write(`"cause":"automatic restore","request":${JSON.stringify(details)}`);
+  }
+
   /** Records a call that failed authentication or authorization. */
   recordDenial(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
     const request = bounded(requestOf(call.path, call.request));

@@ -16,6 +16,9 @@ export interface DataPaths {
   readonly log: string;
 }
 
+/** Name prefix of the directories that hold quarantined data. */
+export const quarantinePrefix = "lost-";
+
 /** Returns etclite's subdirectory inside one of etcd's directories. */
 export const etcliteSubdir = (dir: string): string => join(dir, "etclite");
 
@@ -48,7 +51,7 @@ async function usesSubdir(etcdDir: string, isElsewhere: boolean): Promise<boolea
 }
 
 /** Returns true if `dir` is a symlink or is on a different device than its parent. */
-async function isSeparateDisk(dir: string): Promise<boolean> {
+export async function isSeparateDisk(dir: string): Promise<boolean> {
   const found = await lstat(dir).catch(() => undefined);
   if (found === undefined) return false;
   return found.isSymbolicLink() || found.dev !== (await stat(dirname(dir))).dev;

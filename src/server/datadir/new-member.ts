@@ -20,6 +20,8 @@ export interface NewMemberOptions extends MemberDirs {
   /** The new cluster: each member's peer URLs by its name, sorted. */
   readonly initialCluster: ReadonlyMap<string, readonly string[]>;
   readonly initialClusterToken: string;
+  /** Whether the server restores itself. */
+  readonly isAutomatic?: boolean;
 }
 
 export interface NewCluster {
@@ -53,14 +55,18 @@ export function createMemberDir(
   fillStore: (storeDir: string, createCluster: ClusterFactory) => Promise<FilledStore>,
 ): Promise<Member> {
   const makeCluster = (data?: string) => newCluster(options, data);
-  return stageMember(options, "restore", async ({ store, log }) => {
-    // Report invalid flags before the slow work.
-    makeCluster();
-    const filled = await fillStore(store, makeCluster);
-    announceMembers(filled.cluster, logger);
-    await createWalFor(log, filled);
-    return filled.cluster.local;
-  });
+  return stageMember(
+    options,
+    options.isAutomatic ? "automatic restore" : "restore",
+    async ({ store, log }) => {
+      // Report invalid flags before the slow work.
+      makeCluster();
+      const filled = await fillStore(store, makeCluster);
+      announceMembers(filled.cluster, logger);
+      await createWalFor(log, filled);
+      return filled.cluster.local;
+    },
+  );
 }
 
 function newCluster(

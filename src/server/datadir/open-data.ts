@@ -27,7 +27,7 @@ import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./
 import { openBackendPair } from "./file-backend-pair.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { checkLogKind, convertToRaft, writeMarker } from "./shared-log-marker.ts";
-import { rejectIncomplete } from "./staging.ts";
+import { abandonAutomaticRestore, rejectIncomplete } from "./staging.ts";
 import { bindWal, isWalBound, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
 
 export interface DataDir {
@@ -60,6 +60,10 @@ export interface OpenDataOptions {
   readonly volume?: MemoryVolume | undefined;
   readonly cacheOf?: ClusterId;
 }
+
+/** Whether no member has ever run on the data directory. */
+export const isEmptyData = ({ stores, hasWal }: Pick<DataDir, "stores" | "hasWal">): boolean =>
+  !hasWal && stores.current.position.appliedIndex === 0;
 
 const passwordName = "root-password";
 
@@ -193,6 +197,7 @@ async function lockDataDir(
 ): Promise<DirLock & { readonly paths: DataPaths }> {
   const member = join(dir, "member");
   await ensureAccessibleDir("data", dir, logger);
+  await abandonAutomaticRestore({ dataDir: dir, walDir });
   await rejectIncomplete(dir);
   await ensureAccessibleDir("member", member, logger);
   const locks = [await lockDir(member)];

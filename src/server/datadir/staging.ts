@@ -3,20 +3,27 @@
  * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
  * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
  */
-import { rm, rmdir } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { readdir, rm, rmdir } from "node:fs/promises";
+import { basename, join, resolve } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
-import { type DataPaths, etcliteSubdir } from "./data-paths.ts";
+import {
+  type DataPaths,
+  etcliteSubdir,
+  isSeparateDisk,
+  quarantinePrefix,
+  resolveDataPaths,
+} from "./data-paths.ts";
 import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { bindWal, idFileOfWal, isWalBound } from "./wal-binding.ts";
 
 const stagingNames = {
   restore: "member.restoring",
+  "automatic restore": "member.auto-restoring",
   import: "member.importing",
   export: "member.exporting",
 } as const;
@@ -59,6 +66,33 @@ export interface MemberDirs {
   readonly dataDir: string;
   /** Undefined: the WAL is inside the data directory. */
   readonly walDir: string | undefined;
+}
+
+/**
+ * Removes what an automatic restore has left. Unlike an operator's restore, it need not block the server, which decides again.
+ * @throws DirInUseError if that restore is still running.
+ */
+export async function abandonAutomaticRestore({ dataDir, walDir }: MemberDirs): Promise<void> {
+  const staging = stagingDirOf(dataDir, "automatic restore");
+  if (!(await exists(staging))) return;
+  const lock = await lockDir(staging);
+  await discard({ stores: staging, log: walDir ?? join(staging, "log") }).finally(() => lock.release());
+  await rm(staging, { recursive: true });
+}
+
+/**
+ * Removes `member` of a closed data directory that has neither data nor a WAL, so that a restore can create it. Returns false, and
+ * removes nothing, if it holds quarantined data or leads to other disks.
+ */
+export async function removeEmptyMember({ dataDir, walDir }: MemberDirs): Promise<boolean> {
+  const member = join(dataDir, "member");
+  const { stores, log } = await resolveDataPaths(dataDir, undefined);
+  if (stores !== member || log !== join(member, "log") || (await isSeparateDisk(member))) return false;
+  const names = await readdir(member, { recursive: true });
+  if (names.some((name) => basename(name).startsWith(quarantinePrefix))) return false;
+  await nodeDisk.rename(member, stagingDirOf(dataDir, "automatic restore"));
+  await abandonAutomaticRestore({ dataDir, walDir });
+  return true;
 }
 
 /** The paths at which to build the database (a directory that does not exist yet) and the WAL. */

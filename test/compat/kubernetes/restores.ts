@@ -1,11 +1,14 @@
-/** Restores the database of a shared log under a running API server, as docs/operations/shared-log.md describes. */
+/** Restores a shared log's database, or a member's backup, under a running API server, as the guides describe. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { readCatalog } from "../../../src/backup/catalog.ts";
+import { openTarget } from "../../../src/backup/open-target.ts";
+import { restrictedBucket } from "../../e2e/backup/restricted-targets.ts";
 import type { PostgresServer } from "../../framework/postgres.ts";
 import { eventually, type Report } from "../../framework/report.ts";
-import { type RestoreSite, runRestoreStep } from "../../framework/restore-procedure.ts";
+import { runRestoreStep } from "../../framework/restore-procedure.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { stopStore, type World } from "./world.ts";
@@ -25,8 +28,21 @@ export async function restoreChecks(world: World, server: PostgresServer, report
   for (const way of ["pg_restore", "point-in-time recovery"] as const) {
     for (const isDocumented of [true, false]) {
       const how = isDocumented ? "as documented, with the caches gone" : "under running members";
-      const run = () =>
-        restore({ world, members, api, report }, site, `restore-${++round}`, way, isDocumented);
+      const backUp = async () => {
+        const recover = way === "pg_restore" ? undefined : await server.backUp();
+        if (recover === undefined) await runRestoreStep("pg_dump", site);
+        return async () => {
+          if (isDocumented) await stopStore(members);
+          await (recover?.() ?? runRestoreStep("pg_restore", site));
+          if (!isDocumented) return;
+          await runRestoreStep("utl mark-restored", site);
+          for (const { dir } of members) rmSync(join(dir, "data"), { recursive: true });
+          await Promise.all(
+            members.map((member) => world.restart(member, members, ["--initial-cluster-state=existing"])),
+          );
+        };
+      };
+      const run = () => restore({ world, members, api, report }, `restore-${++round}`, backUp);
       await report.check(`informers converge after ${way} ${how}`, run, 300_000);
     }
   }
@@ -34,14 +50,45 @@ export async function restoreChecks(world: World, server: PostgresServer, report
   await stopStore(members);
 }
 
+/** The member loses its data directory, and the writes that it made while its S3 server rejected uploads. */
+export async function automaticRestoreCheck(world: World, report: Report): Promise<void> {
+  const bucket = await restrictedBucket(world.createDir("s3"));
+  const target = bucket.target("kubernetes");
+  const flags = ["--initial-cluster-state=auto", `--backup-to=${target.name}`, "--backup-delay=1s"];
+  const members = await world.startStore(1, flags);
+  const [member, api] = [members[0]!, await world.startApi(members)];
+  const backUp = async () => {
+    const { revision } = JSON.parse((await world.ctl(member, "get", "/", "-w", "json")).stdout).header;
+    await eventually(
+      "the backup is current",
+      async () => {
+        const { histories } = await readCatalog(await openTarget(target.name));
+        return histories.some(({ windows }) => windows.some(({ to }) => to.revision >= revision));
+      },
+      { intervalMs: 500 },
+    );
+    await target.restrict("read-only");
+    return async () => {
+      await member.server.kill();
+      for (const name of ["data", "log"]) rmSync(join(member.dir, name), { recursive: true });
+      await target.restrict(undefined);
+      await world.restart(member, members, flags);
+    };
+  };
+  const run = () => restore({ world, members, api, report }, "automatic", backUp);
+  await report.check("informers converge after an automatic restore", run, 300_000);
+  await api.stop();
+  await stopStore(members);
+  await bucket.close();
+}
+
+/** `backUp` resolves with the function that restores its backup. */
 async function restore(
   context: Context,
-  site: RestoreSite,
   name: string,
-  way: "pg_restore" | "point-in-time recovery",
-  isDocumented: boolean,
+  backUp: () => Promise<() => Promise<void>>,
 ): Promise<void> {
-  const { world, members, api } = context;
+  const { api } = context;
   const { client } = api;
   const path = (await namespace(context, name))("configmaps");
   const [kept, lost] = [`${name}-kept`, `${name}-lost`];
@@ -71,22 +118,13 @@ async function restore(
   };
 
   await create(kept);
-  const recover = way === "pg_restore" ? undefined : await site.server.backUp();
-  if (recover === undefined) await runRestoreStep("pg_dump", site);
+  const recover = await backUp();
   await create(lost);
   for (const collection of [path, bindings]) await client.delete(`${collection}/${kept}`);
   await converged(lost);
   const { resourceVersion } = (await client.list(path)).metadata;
 
-  if (isDocumented) await stopStore(members);
-  await (recover?.() ?? runRestoreStep("pg_restore", site));
-  if (isDocumented) {
-    await runRestoreStep("utl mark-restored", site);
-    for (const { dir } of members) rmSync(join(dir, "data"), { recursive: true });
-    await Promise.all(
-      members.map((member) => world.restart(member, members, ["--initial-cluster-state=existing"])),
-    );
-  }
+  await recover();
   await converged(kept);
   // An informer in another process lists again after this error.
   const watch = client.watch(path, { resourceVersion });

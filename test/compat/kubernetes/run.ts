@@ -18,7 +18,7 @@ import { kineChecks } from "./kine.ts";
 import { logChecks } from "./logs.ts";
 import { objectChecks } from "./objects.ts";
 import { clusterChecks, restartChecks } from "./outages.ts";
-import { restoreChecks } from "./restores.ts";
+import { automaticRestoreCheck, restoreChecks } from "./restores.ts";
 import { buildStorageTests, sharedLogWrapper, storageTests } from "./storage-tests.ts";
 import { shortIntervalFlags, storeChecks } from "./store.ts";
 import { watchChecks } from "./watches.ts";
@@ -117,6 +117,7 @@ if (only.includes("joins")) {
   else await joinChecks(world, report);
 }
 if (only.includes("restores") && sharedLog) await restoreChecks(world, sharedLog, newReport("restores"));
+if (only.includes("restores") && !sharedLog) await automaticRestoreCheck(world, newReport("restores"));
 if (only.includes("controllers")) await controllerChecks(world, newReport("controllers"));
 if (only.includes("kine")) await kineChecks(world, newReport);
 if (only.includes("storage")) {

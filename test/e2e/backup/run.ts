@@ -13,12 +13,14 @@ import { Random, seedFrom } from "../../framework/random.ts";
 import { eventually, Report, skip } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
+import { checkAutomaticRestore } from "./automatic-restore.ts";
 import { checkEncryption } from "./encryption.ts";
 import { type FaultyTarget, openFaultyTarget, type TargetKind, targetKinds } from "./faulty-targets.ts";
 import { History } from "./history.ts";
 import { checkLargeUpload } from "./large-upload.ts";
 import { Nemesis } from "./nemesis.ts";
 import { listBackups, Restores } from "./restores.ts";
+import { restrictedBucket, restrictedDir } from "./restricted-targets.ts";
 import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
 import { checkScale } from "./scale.ts";
 import { Writers } from "./writers.ts";
@@ -27,7 +29,11 @@ const { options, binary, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings,encryption,large-upload,scale" },
+    only: {
+      type: "string",
+      default: "folder,disk,s3,localstack,s3-settings,encryption,large-upload,scale,auto-dir,auto-s3",
+    },
+    run: { type: "string" },
     files: { type: "string", default: "120000" },
     "timeline-files": { type: "string", default: "4096" },
     mebibytes: { type: "string", default: "1024" },
@@ -36,7 +42,9 @@ const { options, binary, dir } = setUpSuite(
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --members N     number of members (default 3)
-  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings, encryption, large-upload and scale
+  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings, encryption, large-upload, scale,
+                  auto-dir and auto-s3 (automatic restore)
+  --run REGEX     only checks whose name matches
   --mebibytes N   the size of the store for "large-upload" (default 1024)
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
   --timeline-files N  how many of them are in one directory (default 4096)
@@ -53,7 +61,7 @@ const log = (line: string): void => {
 const restores = Number(options.restores);
 /** `--backup-delay`, the maximum backup lag. The test allows twice this, because it keeps the host busy. */
 const delayMs = 2_000;
-const report = new Report();
+const report = new Report({ filter: options.run === undefined ? undefined : new RegExp(options.run) });
 console.log(`seed ${seed}`);
 const selected = options.only.split(",");
 if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
@@ -74,9 +82,16 @@ if (selected.includes("scale")) {
       : skip("needs Linux");
   await report.check(`uploads, retention and restore work beside ${size.files} files`, check, 7_200_000);
 }
-for (const kind of selected.filter(
-  (name) => !["localstack", "s3-settings", "encryption", "large-upload", "scale"].includes(name),
-) as TargetKind[]) {
+if (selected.includes("auto-dir")) {
+  const target = (name: string) => restrictedDir(join(dir, "auto-dir", name));
+  await checkAutomaticRestore(report, binary, join(dir, "auto-dir"), "a directory", target);
+}
+if (selected.includes("auto-s3")) {
+  const bucket = await restrictedBucket(join(dir, "auto-seaweedfs"));
+  await checkAutomaticRestore(report, binary, join(dir, "auto-s3"), "S3", bucket.target);
+  await bucket.close();
+}
+for (const kind of selected.filter((name) => name in targetKinds) as TargetKind[]) {
   const name = `${restores} random recovery points are restored from ${targetKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {
     await report.check(name, () => skip("only root can mount a disk"));

@@ -88,7 +88,12 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
   const listed = await measureUtl(binary, "backups", "--from", target);
   assert.match(listed, new RegExp(`revisions ${firstRevision} to ${firstRevision + files - 1},`));
 
-  const flags = [`--backup-to=${target}`, "--backup-delay=1s", "--backup-retention=1h"];
+  const flags = [
+    `--backup-to=${target}`,
+    "--backup-delay=1s",
+    "--backup-retention=1h",
+    "--backup-on-empty=ignore",
+  ];
   const server = await ServerProcess.ready({ binary, dir: join(dir, "server"), flags });
   const metrics = async () => (await fetch(`${server.url}/metrics`)).text();
   const startMs = performance.now();

@@ -20,9 +20,11 @@ export interface BackupSuite {
 }
 
 const timeoutMs = 180_000;
+const s3Host = "s3.storage.svc.cluster.local";
 
 export async function backupChecks({ node, directory, report, install }: BackupSuite): Promise<void> {
   let release!: Release;
+  let secrets!: Secrets;
   let seaweed: Seaweed | undefined;
   const ctl = (args: string, pod = 0) => release.command(`kubectl exec etclite-${pod} -- etcdctl ${args}`);
   /** Writes a key, waits until the backup has it, and returns the revision. */
@@ -37,8 +39,7 @@ export async function backupChecks({ node, directory, report, install }: BackupS
     });
     return revision;
   };
-  const restore = async (edit: (line: string) => string, expected: string): Promise<void> => {
-    for (const line of commands("restore")) await release.command(edit(line));
+  const serves = async (expected: string): Promise<void> => {
     await release.ready();
     for (const pod of [0, 1, 2]) assert.equal(await ctl("get a --print-value-only", pod), `${expected}\n`);
     assert.match(await ctl("endpoint health --cluster"), /^(http:\S+ is healthy.*\n){3}$/);
@@ -47,22 +48,24 @@ export async function backupChecks({ node, directory, report, install }: BackupS
     "members back up to S3, and the documented restore returns to an earlier revision",
     async () => {
       seaweed = await Seaweed.start(join(directory, "s3"));
-      release = await install(await exposeBucket(seaweed, node));
+      secrets = await exposeBucket(seaweed, node);
+      release = await install(secrets);
       const revision = await putAndBackUp("correct");
       await putAndBackUp("mistake");
-      await restore((line) => line.replace("REVISION", String(revision)), "correct");
+      for (const line of commands("restore"))
+        await release.command(line.replace("REVISION", String(revision)));
+      await serves("correct");
     },
     timeoutMs,
   );
   await report.check(
-    "backups resume after a restore, and the documented restore recovers from the loss of all volumes",
+    "backups resume after a restore, and a new installation with the same values restores them",
     async () => {
       await putAndBackUp("latest");
-      for (const name of [...release.pods.keys()]) {
-        await release.stopPod(name);
-        release.deleteVolume(name);
-      }
-      await restore((line) => line.replace(/--set 'restore.args=\S+/, ""), "latest");
+      await release.uninstall();
+      node.names.set(s3Host, [gateway]);
+      release = await install(secrets);
+      await serves("latest");
     },
     timeoutMs,
   );
@@ -92,7 +95,7 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
     socket.pipe(upstream).pipe(socket);
   });
   await new Promise<void>((resolve) => proxy.listen(9000, gateway, resolve));
-  node.names.set("s3.storage.svc.cluster.local", [gateway]);
+  node.names.set(s3Host, [gateway]);
   return {
     s3: { AWS_ACCESS_KEY_ID: s3Keys.accessKey, AWS_SECRET_ACCESS_KEY: s3Keys.secretKey },
     "backup-key": { "backup.key": await generateKeyFile() },

@@ -14,6 +14,7 @@ import { runCtl } from "../../../src/cmd/etcdctl/main.ts";
 import { eventually } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { startFromSource } from "../../framework/source-server.ts";
+import { TestClient } from "../../framework/test-client.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-backup-to-"));
 const targetDir = join(dir, "backup");
@@ -59,4 +60,11 @@ it("a server keeps its backup up to date across restarts", { timeout: 120_000 },
     histories.map(({ windows }) => windows.map(({ to }) => to.revision)),
     [[4]],
   );
+});
+
+it("a server that has lost its data directory restores that backup", { timeout: 120_000 }, async () => {
+  rmSync(join(dir, "data"), { recursive: true });
+  server = await startFromSource({ dir, flags: [...flags, "--backup-on-empty=restore"] });
+  const { rows, revision } = await new TestClient(server.url).readAll(0);
+  assert.deepEqual([rows.map(({ key }) => key), revision], [["a", "b", "c"], 1_000_000_004]);
 });

@@ -8,6 +8,7 @@ import { SplitBrainMonitor } from "../../../src/replication/raft/auto/validate-l
 import type { RaftServer, RaftServerOptions } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
 import type { Network } from "./network.ts";
+import type { SimBackup, SimRestorer } from "./sim-backup.ts";
 import type { MemberHooks, SimMember } from "./sim-member.ts";
 
 const recordDir = "record";
@@ -17,6 +18,7 @@ export interface AutoInputs {
   readonly flags: AutoFlags;
   readonly client: AutoClient;
   readonly callers: () => readonly string[];
+  readonly restorer?: SimRestorer | undefined;
   readonly patchStart: (start: AutoStart) => AutoStart;
 }
 
@@ -38,6 +40,8 @@ export class SimAutoHost {
   monitor: SplitBrainMonitor | undefined;
   /** `--initial-cluster-token`. */
   token = "sim";
+  /** `--backup-to`. */
+  backup: SimBackup | undefined;
 
   constructor(options: SimAutoHostOptions) {
     this.#options = options;
@@ -56,6 +60,7 @@ export class SimAutoHost {
       flags,
       client: this.#client,
       callers: () => this.#callers,
+      restorer: this.backup?.restorerOf(member),
       patchStart: (start) => start,
     };
     const inputs = hooks.patchAuto?.(plain) ?? plain;
@@ -77,6 +82,7 @@ export class SimAutoHost {
         clock: member.clock!,
         logger,
         isStopped: () => member.isStopping,
+        restorer: inputs.restorer,
         open: async () => {
           const options = await makeOptions();
           await member.disk.makeDir(recordDir);

@@ -265,9 +265,9 @@ export class SimMember implements Station {
     this.replaceDisk();
   }
 
-  replaceDisk(): void {
-    this.#disk = new FaultDisk();
-    this.#images = emptyImages();
+  replaceDisk(disk = new FaultDisk(), images = emptyImages()): void {
+    this.#disk = disk;
+    this.#images = images;
     this.#image = undefined;
     this.hasLostWrites = false;
     this.id = undefined;

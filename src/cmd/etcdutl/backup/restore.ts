@@ -2,7 +2,12 @@
 import { stat } from "node:fs/promises";
 import { openTarget } from "../../../backup/open-target.ts";
 import { type Goal, timeText } from "../../../backup/plan-restore.ts";
-import { type Restored, restoreBackup, restoreStore } from "../../../backup/restore/restore-backup.ts";
+import {
+  type Restored,
+  restoreBackup,
+  restoreStore,
+  revisionBump,
+} from "../../../backup/restore/restore-backup.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
@@ -11,12 +16,6 @@ import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
-
-/**
- * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
- * any that they have seen.
- */
-const revisionBump = 1_000_000_000;
 
 export async function restore(call: CommandCall): Promise<number> {
   const { flags, args, output } = call;

@@ -13,7 +13,13 @@ import {
   statusHeader,
   type UrlsByName,
 } from "./protocol.ts";
-import { type BootstrapListener, type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
+import {
+  type BootstrapListener,
+  pollPeerData,
+  type ResolveOptions,
+  resolveIdentity,
+} from "./resolve-identity.ts";
+import { type Restorer, superviseRestore } from "./supervise-restore.ts";
 import {
   isLostData,
   type LocalState,
@@ -45,6 +51,8 @@ export interface AutoHost<Data, Server> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isStopped: () => boolean;
+  /** Undefined if a new cluster starts empty, whatever a backup holds. */
+  readonly restorer?: Restorer | undefined;
   open(): Promise<Data>;
   isEmpty(data: Data): Promise<boolean>;
   /** Closes a data directory that was not passed to `start`. */
@@ -65,6 +73,8 @@ type State<Data, Server> =
   | { readonly name: "opening"; readonly identity?: Identity }
   /** The data directory is empty: bootstrap a cluster or join one. */
   | { readonly name: "unjoined"; readonly data: Data }
+  /** All members are empty, and the backup target may not be: restore it as a single-member cluster. */
+  | { readonly name: "restoring" }
   /** The data is unusable: join under a new ID, then quarantine it. */
   | { readonly name: "replacing"; readonly cause: Error }
   /** Validates existing data against the peers, and starts the server. */
@@ -110,8 +120,18 @@ async function step<Data, Server>(
     }
     case "unjoined": {
       const { data } = state;
-      return { name: "starting", data, identity: await closingOnError(host, data, resolve(host, false)) };
+      const identity = await closingOnError(host, data, listening(host, false, resolveIdentity));
+      if (identity !== undefined) return { name: "starting", data, identity };
+      await host.close(data);
+      return { name: "restoring" };
     }
+    case "restoring":
+      await listening(host, false, (options) => {
+        const status = { nonce: "", hasData: false, decision: undefined, claim: undefined };
+        options.listener.publish({ kind: "unjoined", ...statusHeader(options.flags), ...status });
+        return superviseRestore(host.restorer!, host, () => pollPeerData(options));
+      });
+      return { name: "opening" };
     case "replacing": {
       host.logger.error("this member cannot use its data, and requests a copy from its peers", {
         error: state.cause.message,
@@ -120,7 +140,8 @@ async function step<Data, Server>(
       // A disk that has failed reads for a while may recover, and the peers may need this member for a quorum.
       const reopenMs =
         host.clock.monotonicMs() + (isCorruption(state.cause) ? reopenAfterMs : Number.POSITIVE_INFINITY);
-      const identity = await resolve(host, true, () => host.clock.monotonicMs() >= reopenMs);
+      const isStopped = () => host.isStopped() || host.clock.monotonicMs() >= reopenMs;
+      const identity = await listening(host, true, (options) => resolveIdentity({ ...options, isStopped }));
       if (identity === undefined) return { name: "opening" };
       await host.quarantine();
       return { name: "opening", identity };
@@ -157,20 +178,19 @@ async function closingOnError<Data, T>(
   }
 }
 
-/** Resolves with undefined if `isOver` returns true first. */
-async function resolve<Data>(
+/** Calls `run` with the bootstrap listener open. @throws ShutdownRequestedError if it has no result because of a shutdown. */
+async function listening<Data, T>(
   host: AutoHost<Data, unknown>,
   hasData: boolean,
-  isOver = () => false,
-): Promise<Identity | undefined> {
+  run: (options: ResolveOptions) => Promise<T>,
+): Promise<T> {
   const { urlsByName, ...network } = await host.discover();
   const listener = await host.listen();
   try {
     const flags = { ...host.flags, urlsByName };
-    const isStopped = () => host.isStopped() || isOver();
-    const identity = await resolveIdentity({ ...host, ...network, flags, listener, hasData, isStopped });
-    if (identity === undefined && host.isStopped()) throw new ShutdownRequestedError();
-    return identity;
+    const result = await run({ ...host, ...network, flags, listener, hasData });
+    if (result === undefined && host.isStopped()) throw new ShutdownRequestedError();
+    return result;
   } finally {
     await listener.close();
   }

@@ -38,7 +38,7 @@ interface StatusHeader {
 /** A member that is not running Raft yet. */
 export interface Unjoined extends StatusHeader {
   readonly kind: "unjoined";
-  /** Random text that identifies the member's data directory. */
+  /** Random text that identifies the member's data directory. Empty while it has a claim, or restores a backup. */
   readonly nonce: string;
   /** Whether the data directory holds data, usable or not. If so, no new cluster may be bootstrapped. */
   readonly hasData: boolean;
@@ -158,7 +158,7 @@ export interface AutoClient {
 }
 
 /** SHA-256 of the cluster token, in hex. The purpose is hashed too, so that a digest read from a status cannot be used to join. */
-export const tokenDigest = (purpose: "status" | "join", token: string): string =>
+export const tokenDigest = (purpose: "status" | "join" | "backup", token: string): string =>
   createHash("sha256").update(`etclite ${purpose}\n${token}`).digest("hex");
 
 /** Sorted `name=URL` pairs: equal clusters give equal text. */

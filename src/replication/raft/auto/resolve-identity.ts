@@ -26,6 +26,7 @@ import {
   tokenDigest,
   type Unjoined,
 } from "./protocol.ts";
+import type { PeerData, Restorer } from "./supervise-restore.ts";
 
 /**
  * Minimum time to listen for running members before bootstrapping a cluster. They redial an absent member at
@@ -60,12 +61,13 @@ export interface ResolveOptions {
    * @throws unless that cluster has exactly the peer URLs of `--initial-cluster`.
    */
   readonly joinExisting: (peerUrls: readonly string[]) => Promise<Identity>;
+  readonly restorer?: Pick<Restorer, "isTargetEmpty"> | undefined;
 }
 
 /** The result of one round: an identity, or log fields that explain the wait. */
 type Outcome = { readonly identity: Identity } | { readonly wait: LogFields };
 
-/** Resolves with the member's new identity, or with undefined if it is stopped first. */
+/** Resolves with the member's new identity, or with undefined if it is stopped first or must restore the backup instead. */
 export async function resolveIdentity(options: ResolveOptions): Promise<Identity | undefined> {
   const { flags, client, listener, clock, logger, hasData } = options;
   const pacer = new PollPacer(clock, logger);
@@ -77,7 +79,9 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     const peers = await pollPeers(flags, client);
     const callers = await unlistedCallers(options);
     const mayDecide = clock.monotonicMs() - openedMs >= listenMs && callers.length === 0;
-    const identity = hasData ? undefined : await tryBootstrap(options, record, peers, mayDecide);
+    const own = mayDecide && !hasData && !decision ? decide(flags, nonce, peers) : undefined;
+    if (own !== undefined && (await options.restorer?.isTargetEmpty()) === false) return undefined;
+    const identity = hasData ? undefined : await tryBootstrap(options, record, peers, own);
     if (identity !== undefined) return identity;
     const outcome = (await tryJoinExisting(options, peers)) ?? (await tryJoin(options, peers));
     if (outcome !== undefined && "identity" in outcome) return outcome.identity;
@@ -111,14 +115,12 @@ async function tryBootstrap(
   options: ResolveOptions,
   record: BootstrapRecord,
   peers: readonly PolledPeer[],
-  mayDecide: boolean,
+  own: BootstrapDecision | undefined,
 ): Promise<Identity | undefined> {
   const { flags } = options;
   const isOwn = ({ name, nonce }: InitialMember) => name === flags.name && nonce === record.nonce;
   const decision =
-    record.decision ??
-    peers.map(({ status }) => status?.decision).find((found) => found?.some(isOwn)) ??
-    (mayDecide ? decide(flags, record.nonce, peers) : undefined);
+    record.decision ?? peers.map(({ status }) => status?.decision).find((found) => found?.some(isOwn)) ?? own;
   if (decision === undefined) return undefined;
   const { members, clusterId } = clusterOf(decision, flags.token);
   const local = members.find(({ name }) => name === flags.name);
@@ -146,6 +148,15 @@ function decide(
     decision.push({ name, nonce: status.nonce, peerUrls: urls });
   }
   return decision;
+}
+
+/** Checks again what allowed this member to decide, while it restores a backup. */
+export async function pollPeerData(options: ResolveOptions): Promise<PeerData> {
+  const peers = await pollPeers(options.flags, options.client);
+  const callers = await unlistedCallers(options);
+  if (callers.length > 0 || peers.some(({ status }) => status?.kind === "joined" || status?.hasData))
+    return "some";
+  return decide(options.flags, "", peers) ? "none" : bootstrapWaitFields(options, peers, callers);
 }
 
 /** Whether this identity has run before. If so, its disk was lost and it must not vote again. */
@@ -276,6 +287,8 @@ function bootstrapWaitFields(
   const unjoined = peers.flatMap(({ status }) => (status?.kind === "unjoined" ? [status] : []));
   const starting = unjoined.find(({ claim }) => claim !== undefined);
   if (starting) return { why: `${starting.name} has data and has not started yet` };
+  const restoring = unjoined.find(({ nonce }) => nonce === "");
+  if (restoring) return { why: `${restoring.name} is restoring the backup; its log shows the progress` };
   const here = formatCluster(flags.urlsByName);
   const other = unjoined.find(({ initialCluster }) => initialCluster !== here);
   if (other)

@@ -88,6 +88,14 @@ export const documents: readonly Document[] = [
     },
   },
   {
+    path: "docs/operations/automatic-restore.md",
+    workDir: "empty",
+    expected: {
+      "the key is back": /^greeting\nhello$/m,
+      "the log has the recovery point": /"restored the backup; .*"bumped-to":100000000\d/,
+    },
+  },
+  {
     path: "docs/operations/maintenance.md",
     workDir: "empty",
     expected: {

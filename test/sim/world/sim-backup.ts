@@ -1,0 +1,109 @@
+/** A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests the real files. */
+import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
+import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
+import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
+import type { Prng } from "../../../src/lib/prng.ts";
+import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
+import type { Restorer } from "../../../src/replication/raft/auto/supervise-restore.ts";
+import { clusterRows } from "../../../src/server/datadir/new-member.ts";
+import { computeClusterId } from "../../../src/state/membership/member.ts";
+import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
+import { emptyImage, openDurableStore } from "./durable-store.ts";
+import type { SimMember } from "./sim-member.ts";
+
+export const backedUpKey = "key";
+
+export type SimRestorer = Restorer & { isReachable(): boolean };
+
+export class SimBackup {
+  readonly #random: Prng;
+  #latest: { readonly version: Version; readonly position: BackendPosition } | undefined;
+  isReachable = true;
+
+  constructor(random: Prng) {
+    this.#random = random;
+  }
+
+  get isEmpty(): boolean {
+    return this.#latest === undefined;
+  }
+
+  /** Uploads what the leader's backend holds, if the target is reachable. */
+  upload(leader: SimMember): void {
+    const backend = leader.stores!.current;
+    const { position } = backend;
+    const version = backend.versionAt(backedUpKey, position.revision);
+    if (this.isReachable && version && position.revision > (this.#latest?.position.revision ?? 0))
+      this.#latest = { version, position };
+  }
+
+  restorerOf(member: SimMember): SimRestorer {
+    const clock = member.clock!;
+    const pause = () => new Promise<void>((resolve) => clock.after(this.#random.below(600), resolve));
+    return {
+      isTargetEmpty: () => pause().then(() => this.isReachable && this.isEmpty),
+      isReachable: () => this.isReachable,
+      hasData: async () => false,
+      restore: async ({ signal, whenAllEmpty }) => {
+        member.replaceDisk();
+        const transfer = async () => {
+          do {
+            await whenAllEmpty();
+            await pause();
+            signal.throwIfAborted();
+          } while (!this.isReachable);
+        };
+        await transfer();
+        if (this.#latest === undefined) return;
+        const { version } = this.#latest;
+        const { disk, image, position } = await restoredDisks(member, version, this.#latest.position);
+        await transfer();
+        this.#latest = { version, position };
+        await pause();
+        member.replaceDisk(disk, { stores: [image], unfinished: undefined });
+      },
+    };
+  }
+}
+
+async function restoredDisks(member: SimMember, version: Version, from: BackendPosition) {
+  const [disk, image] = [new FaultDisk(), emptyImage()];
+  const store = await openDurableStore(image, async () => {});
+  await store.write({
+    ...from,
+    compactRevision: 0 as Revision,
+    versions: [version],
+    meta: [],
+    isImport: true,
+  });
+  const members = initialMembers(new Map([[member.name, [member.peerUrl]]]), `restored ${from.revision}`);
+  const local = members[0]!;
+  const confState = { ...emptyConfState, voters: [local.id] };
+  const { index, term } = await finalizeBackend(
+    store,
+    clusterRows({ members, local, confState }),
+    revisionBump,
+  );
+  await store.sync();
+  const metadata = encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, [local.id]) });
+  const options = {
+    dir: "log",
+    metadata,
+    disk,
+    clock: member.clock!,
+    segmentBytes: 32 * 1024,
+    random: () => 1,
+  };
+  const { wal } = await openWal(options, 0 as RaftIndex);
+  const batch = {
+    snapshot: { index, term, confState },
+    entries: [],
+    hardState: { term, vote: noMember, commit: index },
+  };
+  await new Promise((resolve) => wal.save({ ...batch, mustSync: true }, resolve));
+  await wal.close();
+  return { disk, image, position: store.position };
+}
