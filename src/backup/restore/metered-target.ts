@@ -1,5 +1,5 @@
 /** Estimates the traffic to a target, and fails its transfers once a signal is aborted. */
-import type { BackupContent, BackupTarget, ListOptions } from "../target.ts";
+import type { BackupContent, BackupTarget, ListOptions, ReadOptions } from "../target.ts";
 
 /** The size of one name in an S3 listing. */
 const listedFileBytes = 350;
@@ -14,7 +14,7 @@ export class MeteredTarget implements BackupTarget {
   readonly removeUnfinished = (olderThanMs: number) => this.inner.removeUnfinished(olderThanMs);
   readonly scan = (prefix: string, options?: ListOptions) =>
     this.#count(this.inner.scan(prefix, options), listedFileBytes);
-  readonly read = (name: string) => this.#count(this.inner.read(name));
+  readonly read = (name: string, options?: ReadOptions) => this.#count(this.inner.read(name, options));
   readonly create = (name: string, content: BackupContent, totalBytes: number, signal?: AbortSignal) =>
     this.inner.create(name, this.#count(content), totalBytes, signal);
   /** May be replaced between transfers. */
