@@ -1,7 +1,8 @@
 /**
  * Generates what the product needs to know about the API without `@bufbuild/protobuf`: the methods and enums
- * (src/codec/gen/services.ts), and the messages' types as plain objects with their .proto field names (src/codec/gen/plain.ts).
- * Only the compiler reads the second file, so Git ignores it, and the npm scripts run this first.
+ * (src/codec/gen/services.ts), the messages' fields (src/codec/gen/fields.ts), and their types as plain objects with their .proto
+ * field names (src/codec/gen/plain.ts). Only the compiler reads the last file, so Git ignores it, and the npm scripts
+ * run this first.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import {
@@ -52,8 +53,39 @@ function apiTypeFiles(): Map<string, string> {
   const plain = [...messages.map(messageText), `export interface PlainMessages {\n${byName}}\n`];
   return new Map([
     ["src/codec/gen/services.ts", [header, ...values].join("\n")],
+    ["src/codec/gen/fields.ts", [header, fieldsText()].join("\n")],
     ["src/codec/gen/plain.ts", [header, ...plain].join("\n")],
   ]);
+}
+
+/** The table that src/codec/message-fields.ts reads and describes. */
+function fieldsText(): string {
+  const messages = [...Object.values(schemas), ...Object.values(otherSchemas)]
+    .flatMap((desc) => ("kind" in desc && desc.kind === "message" ? [desc] : []))
+    .toSorted((a, b) => (a.typeName < b.typeName ? -1 : 1));
+  const rows = messages.map((message) => {
+    const fields = message.fields.toSorted((a, b) => a.number - b.number).map(fieldText);
+    return `  "${keyOf(message)}": "${[message.typeName, ...fields].join(" ")}",\n`;
+  });
+  return `export const fieldsByMessage: Readonly<Record<string, string>> = {\n${rows.join("")}};\n`;
+}
+
+const keyOf = (desc: DescMessage): string =>
+  desc.typeName === "membershippb.Member" ? desc.typeName : desc.name;
+
+function fieldText(field: DescField): string {
+  const { number, name, localName, message, scalar, fieldKind, oneof, proto } = field;
+  const type = message ? keyOf(message) : ScalarType[scalar ?? ScalarType.INT32].toLowerCase();
+  if (!message && !/^(u?int(32|64)|bool|string|bytes)$/.test(type))
+    throw new Error(`${field}: unsupported type`);
+  const label = oneof
+    ? "oneof"
+    : proto.proto3Optional
+      ? "optional"
+      : /list|map/.test(fieldKind)
+        ? fieldKind
+        : "";
+  return [number, name, localName, type, label, oneof?.localName].join(":").replace(/:+$/, "");
 }
 
 function serviceText({ name, typeName, methods }: DescService): string {

@@ -28,6 +28,15 @@ export class FieldWriter {
     this.#length = writeBigVarint(this.#buffer, writeVarint(this.#buffer, this.#length, field * 8), value);
   }
 
+  packed(field: number, values: readonly bigint[]): void {
+    this.begin(field);
+    for (const value of values) {
+      this.#reserve(bigVarintSize(value));
+      this.#length = writeBigVarint(this.#buffer, this.#length, value);
+    }
+    this.end();
+  }
+
   bytes(field: number, value: Uint8Array): void {
     const tag = field * 8 + 2;
     this.#reserve(varintSize(tag) + varintSize(value.length) + value.length);
@@ -57,7 +66,7 @@ export class FieldWriter {
     this.#prefixBytes += varintSize(this.#tags[index]!) + varintSize(length);
   }
 
-  *finish(): Steps<Uint8Array> {
+  *finish(): Steps<Uint8Array<ArrayBuffer>> {
     if (this.#offsets.length === 0) return this.#buffer.slice(0, this.#length);
     const message = new Uint8Array(this.#length + this.#prefixBytes);
     let from = 0;

@@ -6,12 +6,6 @@ import { Prng } from "../lib/prng.ts";
 import { finish } from "../lib/steps.ts";
 import { encodeCompactionRequest } from "./compaction.ts";
 import {
-  decodeMemberAttrSet,
-  decodeVersionSet,
-  encodeMemberAttrSet,
-  encodeVersionSet,
-} from "./membership.ts";
-import {
   decode,
   encode,
   fromBinary,
@@ -111,15 +105,16 @@ describe("messages", () => {
     assert.ok(rejected > 100);
   });
 
-  it("equal those of the hand-written codecs that startup and compaction use", () => {
-    forSeeds(20, (random) => {
-      const version = randomEncoding(random, "ClusterVersionSetRequest");
-      assert.deepEqual(decodeVersionSet(version), fromBinary("ClusterVersionSetRequest", version));
-      assert.deepEqual(encodeVersionSet(decodeVersionSet(version)), version);
-      const member = randomEncoding(random, "ClusterMemberAttrSetRequest");
-      assert.deepEqual(decodeMemberAttrSet(member), fromBinary("ClusterMemberAttrSetRequest", member));
-      assert.deepEqual(encodeMemberAttrSet(decodeMemberAttrSet(member)), member);
-    });
+  it("encode a map as the library does", () => {
+    const init = { statuses: { "": { status: 0 }, kv: { status: 1 } } } as const;
+    const desc = schemaOf("HealthListResponse");
+    assert.deepEqual(
+      toBinary("HealthListResponse", init),
+      library.toBinary(desc, library.create(desc, init)),
+    );
+  });
+
+  it("equal those of the hand-written codec for compaction", () => {
     assert.deepEqual(
       encodeCompactionRequest(2 ** 40),
       toBinary("CompactionRequest", { revision: 2n ** 40n }),

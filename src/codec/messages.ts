@@ -1,14 +1,16 @@
 /**
- * Encodes and decodes the messages that have no hand-written codec, with `@bufbuild/protobuf`. Callers name a message as its
- * .proto file does and import no descriptor, so the library is loaded at the first call rather than at startup.
+ * Encodes and decodes the messages that have no hand-written codec, in the shapes that `@bufbuild/protobuf` generates. Only
+ * `schemaOf` loads that library, whose descriptors block the event loop for 40 ms and take 4 MiB. Its decoder also ignores a known
+ * field's wire type and the end of a nested message, so it could read a crafted log entry differently from an etcd member.
  */
-import type { DescField, DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { finish, type Steps } from "../lib/steps.ts";
 import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
 import type { PlainMessages } from "./gen/plain.ts";
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
-import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
+import { type Field, messageType, scalars } from "./message-fields.ts";
+import { DecodeError, Reader } from "./protowire-read.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
 type Library = ReturnType<typeof loadSchemas>;
@@ -49,48 +51,74 @@ export function schemaOf(name: MessageName): DescMessage {
 
 /** Creates a message from `init`, with defaults for missing fields. */
 export const create = <Name extends MessageName>(name: Name, init: MessageInit<Name>): MessageOf<Name> =>
-  loadLibrary().create(schemaOf(name), init as Fields) as MessageOf<Name>;
+  fromBinary(name, toBinary(name, init));
 
 /** Encodes a message. The bytes equal protobuf-go's. */
 export const toBinary = <Name extends MessageName>(
   name: Name,
   init: MessageInit<Name>,
-): Uint8Array<ArrayBuffer> => encodeFields(schemaOf(name), init as Fields);
+): Uint8Array<ArrayBuffer> => encodeFields(name, init as Fields);
 
-function encodeFields(
-  desc: DescMessage,
-  source: Fields,
-  memberOf = generatedMember,
-): Uint8Array<ArrayBuffer> {
-  const { create, toBinary } = loadLibrary();
-  return toBinary(desc, create(desc, initOf(desc, source, memberOf)));
+function encodeFields(name: string, source: Fields, memberOf = generatedMember): Uint8Array<ArrayBuffer> {
+  const writer = new FieldWriter();
+  writeFields(writer, name, source, memberOf);
+  return finish(writer.finish());
 }
 
 /** Returns the value of a field in a message of the generated code's shape. */
-function generatedMember({ localName, oneof }: DescField, message: Fields): unknown {
+function generatedMember({ localName, oneof }: Field, message: Fields): unknown {
   if (oneof === undefined) return message[localName];
-  const selected = message[oneof.localName] as { case?: string; value?: unknown } | undefined;
+  const selected = message[oneof] as { case?: string; value?: unknown } | undefined;
   return selected?.case === localName ? selected.value : undefined;
 }
 
-/** Copies `source` into the generated code's shape. Integers are truncated as in a Go conversion, where the library would throw. */
-function initOf(desc: DescMessage, source: Fields, memberOf: typeof generatedMember): Fields {
-  const { INT64, UINT32, UINT64 } = loadLibrary().ScalarType;
-  const init: Fields = {};
-  for (const field of desc.fields) {
-    const member = memberOf(field, source);
-    if (member === undefined) continue;
-    const convert = (item: unknown) => {
-      if (field.message && field.fieldKind !== "map") return initOf(field.message, item as Fields, memberOf);
-      if (field.scalar === INT64) return BigInt.asIntN(64, BigInt(item as bigint));
-      if (field.scalar === UINT64) return BigInt.asUintN(64, BigInt(item as bigint));
-      return field.scalar === UINT32 ? (item as number) >>> 0 : item;
-    };
-    const value = field.fieldKind === "list" ? (member as unknown[]).map(convert) : convert(member);
-    if (field.oneof) init[field.oneof.localName] = { case: field.localName, value };
-    else init[field.localName] = value;
+function writeFields(
+  writer: FieldWriter,
+  name: string,
+  source: Fields,
+  memberOf: typeof generatedMember,
+): void {
+  for (const field of messageType(name).fields) {
+    const { number, type, label } = field;
+    const value = memberOf(field, source);
+    if (value === undefined) continue;
+    if (label === "map") {
+      for (const [key, item] of Object.entries(value as Fields)) {
+        writer.begin(number);
+        writer.bytes(1, encodeUtf8(key));
+        writer.bytes(2, encodeFields(type, item as Fields, memberOf));
+        writer.end();
+      }
+    } else if (label === "list" && field.isInteger) {
+      const integers = (value as unknown[]).map((item) => integerOf(type, item));
+      if (integers.length > 0) writer.packed(number, integers);
+    } else {
+      for (const item of label === "list" ? (value as unknown[]) : [value]) {
+        if (field.isMessage) {
+          writer.begin(number);
+          writeFields(writer, type, item as Fields, memberOf);
+          writer.end();
+        } else writeScalar(writer, field, item);
+      }
+    }
   }
-  return init;
+}
+
+function writeScalar(writer: FieldWriter, { number, type, label, isInteger }: Field, value: unknown): void {
+  if (isInteger) {
+    const integer = integerOf(type, value);
+    if (integer !== 0n || label !== undefined) writer.varint(number, integer);
+  } else {
+    const bytes = type === "string" ? encodeUtf8(value as string) : (value as Uint8Array);
+    if (bytes.length > 0 || label !== undefined) writer.bytes(number, bytes);
+  }
+}
+
+/** Truncates as a conversion does in Go. */
+function integerOf(type: string, value: unknown): bigint {
+  if (type === "bool") return value ? 1n : 0n;
+  if (type === "uint32") return BigInt((value as number) >>> 0);
+  return BigInt.asUintN(64, BigInt(type === "int32" ? (value as number) | 0 : (value as bigint)));
 }
 
 const chunkBytes = 64 * 1024;
@@ -102,16 +130,16 @@ export function* toBinaryChunks<Name extends MessageName>(
   name: Name,
   init: MessageInit<Name>,
 ): Steps<Uint8Array[]> {
-  const desc = schemaOf(name);
   const chunks: Uint8Array[] = [];
   let pending: Fields = {};
   let cost = 0;
-  for (const { localName } of desc.members) {
+  for (const field of messageType(name).fields) {
+    const localName = field.oneof ?? field.localName;
     const value = (init as Fields)[localName];
     let batch: unknown[] = [];
     for (const element of Array.isArray(value) ? value : []) {
       if (cost >= chunkBytes) {
-        chunks.push(encodeFields(desc, { ...pending, [localName]: batch }));
+        chunks.push(encodeFields(name, { ...pending, [localName]: batch }));
         [pending, batch, cost] = [{}, [], 0];
         yield;
       }
@@ -120,7 +148,7 @@ export function* toBinaryChunks<Name extends MessageName>(
     }
     pending[localName] = Array.isArray(value) ? batch : value;
   }
-  chunks.push(encodeFields(desc, pending));
+  chunks.push(encodeFields(name, pending));
   return chunks;
 }
 
@@ -139,70 +167,58 @@ export function fromBinary<Name extends MessageName>(
   bytes: Uint8Array,
   elementsMax = Number.POSITIVE_INFINITY,
 ): MessageOf<Name> {
-  const desc = schemaOf(name);
-  const counts = new Map<DescField, number>();
-  const writer = new FieldWriter();
-  copyKnownFields(desc, new Reader(bytes), writer, (field) => {
+  const counts = new Map<Field, number>();
+  // The message may outlive the buffer that it arrived in.
+  const reader = new Reader(new Uint8Array(bytes));
+  return readFields(reader, name, emptyMessage(name), (field) => {
     const count = (counts.get(field) ?? 0) + 1;
     if (count > elementsMax) throw new DecodeError(`${field.name} has more than ${elementsMax} elements`);
     counts.set(field, count);
-  });
-  return decodeFields(desc, finish(writer.finish())) as MessageOf<Name>;
+  }) as MessageOf<Name>;
 }
 
-/**
- * Validates a message and copies the fields that protobuf-go would read. The library ignores a known field's wire type and the
- * end of a nested message, so it could decode a crafted log entry differently from an etcd member.
- */
-function copyKnownFields(
-  desc: DescMessage,
-  reader: Reader,
-  writer: FieldWriter,
-  count: (field: DescField) => void,
-): void {
-  const { BYTES, STRING } = loadLibrary().ScalarType;
+function emptyMessage(name: string): Fields {
+  const { typeName, fields } = messageType(name);
+  const message: Fields = { $typeName: typeName };
+  for (const { localName, type, label, oneof, isMessage } of fields) {
+    if (oneof !== undefined) message[oneof] = { case: undefined };
+    else if (label === "list") message[localName] = [];
+    else if (label === "map") message[localName] = {};
+    else if (label === undefined && !isMessage) message[localName] = scalars[type]!.zero;
+  }
+  return message;
+}
+
+/** Merges the reader's fields into `message`. Like protobuf-go, it skips a known field that has the wrong wire type. */
+function readFields(reader: Reader, name: string, message: Fields, count?: (field: Field) => void): Fields {
+  const { byNumber } = messageType(name);
   while (reader.more()) {
     const tag = reader.tag();
-    const field = desc.fields.find(({ number }) => number === tag >>> 3);
-    // The API has no fixed-size or floating-point fields.
-    const isInteger = field?.message === undefined && field?.scalar !== BYTES && field?.scalar !== STRING;
-    const isPacked = isInteger && field?.fieldKind === "list" && (tag & 7) === 2;
-    if (
-      field === undefined ||
-      field.fieldKind === "map" ||
-      !(isPacked || (tag & 7) === (isInteger ? 0 : 2))
-    ) {
-      reader.skip(tag);
-    } else if (isPacked) {
+    const field = byNumber[tag >>> 3];
+    if (field?.isInteger && field.label === "list" && (tag & 7) === 2) {
       const outer = reader.enter();
-      for (; reader.more(); count(field)) writer.varint(field.number, reader.bigUint());
+      while (reader.more()) readValue(reader, field, message, count);
       reader.leave(outer);
-    } else if (field.message) {
-      count(field);
-      const outer = reader.enter();
-      writer.begin(field.number);
-      copyKnownFields(field.message, reader, writer, count);
-      writer.end();
-      reader.leave(outer);
-    } else {
-      count(field);
-      if (isInteger) writer.varint(field.number, reader.bigUint());
-      else
-        writer.bytes(
-          field.number,
-          field.scalar === STRING ? encodeUtf8(reader.string()) : reader.bytesField(),
-        );
-    }
+    } else if (field !== undefined && field.label !== "map" && (tag & 7) === (field.isInteger ? 0 : 2)) {
+      readValue(reader, field, message, count);
+    } else reader.skip(tag);
   }
+  return message;
 }
 
-function decodeFields(desc: DescMessage, bytes: Uint8Array): Fields {
-  const { fromBinary } = loadLibrary();
-  try {
-    return fromBinary(desc, bytes, { readUnknownFields: false, recursionLimit: messageDepthLimit + 1 });
-  } catch {
-    throw new DecodeError();
-  }
+function readValue(reader: Reader, field: Field, message: Fields, count?: (field: Field) => void): void {
+  const { localName, type, label, oneof } = field;
+  count?.(field);
+  let value: unknown;
+  if (field.isMessage) {
+    const earlier = label === "list" ? undefined : (generatedMember(field, message) as Fields | undefined);
+    const outer = reader.enter();
+    value = readFields(reader, type, earlier ?? emptyMessage(type), count);
+    reader.leave(outer);
+  } else value = scalars[type]!.read(reader);
+  if (label === "list") (message[localName] as unknown[]).push(value);
+  else if (oneof === undefined) message[localName] = value;
+  else message[oneof] = { case: localName, value };
 }
 
 // ---- plain messages ----
@@ -214,7 +230,7 @@ export function encode<Name extends PlainName>(
 ): Uint8Array;
 export function encode<T>(name: NameOf<T>, message: PlainInit<T>): Uint8Array;
 export function encode(name: PlainName, message: unknown): Uint8Array {
-  return encodeFields(schemaOf(name), message as Fields, (field, plain) => plain[field.name]);
+  return encodeFields(name, message as Fields, (field, plain) => plain[field.name]);
 }
 
 /**
@@ -225,24 +241,23 @@ export function encode(name: PlainName, message: unknown): Uint8Array {
 export function decode<T>(name: NameOf<T>, bytes: Uint8Array): T;
 export function decode<Name extends PlainName>(name: Name, bytes: Uint8Array): PlainMessages[Name];
 export function decode(name: PlainName, bytes: Uint8Array): unknown {
-  return toPlain(schemaOf(name), fromBinary(name, bytes));
+  return toPlain(name, fromBinary(name, bytes));
 }
 
-/** Like `decode`, for a server's response, which can be large and needs no validating copy. `bytes` fields are views into the input. */
+/** Like `decode`, for a server's response, which can be large. `bytes` fields are views into the input. */
 export function decodeResponse<T>(name: NameOf<T>, bytes: Uint8Array): T {
-  const desc = schemaOf(name);
-  return toPlain(desc, decodeFields(desc, bytes)) as T;
+  return toPlain(name, readFields(new Reader(bytes), name, emptyMessage(name))) as T;
 }
 
-function toPlain(desc: DescMessage, message: Fields): Fields {
+function toPlain(name: string, message: Fields): Fields {
   const plain: Fields = {};
-  for (const field of desc.fields) {
-    const { name, fieldKind, message: inner } = field;
+  for (const field of messageType(name).fields) {
+    const { type, label } = field;
     const value = generatedMember(field, message);
-    if (value === undefined || fieldKind === "map") continue;
-    if (inner === undefined) plain[name] = value;
-    else if (fieldKind === "list") plain[name] = (value as Fields[]).map((item) => toPlain(inner, item));
-    else plain[name] = toPlain(inner, value as Fields);
+    if (value === undefined || label === "map") continue;
+    if (!field.isMessage) plain[field.name] = value;
+    else if (label === "list") plain[field.name] = (value as Fields[]).map((item) => toPlain(type, item));
+    else plain[field.name] = toPlain(type, value as Fields);
   }
   return plain;
 }

@@ -78,8 +78,6 @@ export class CtlCall {
    */
   async connect(options: ClientOptions, status: ExitCode = ExitCode.badConnection): Promise<Client> {
     const { Client } = await import("../../client/client.ts");
-    // On a slow host, loading it during the first call would use up the delay of the connection hints.
-    (await import("../../codec/messages.ts")).loadLibrary();
     return orExit(
       Client.connect({
         ...options,

@@ -12,11 +12,8 @@ export interface MessageKind<Name extends MessageName, Result, State = ApplyStat
   readonly secretFields?: readonly (keyof MessageOf<Name>)[];
 }
 
-/** A hand-written codec, for a request that startup needs. The others use `@bufbuild/protobuf`. */
-export type Codec<Name extends MessageName> = Pick<MessageKind<Name, unknown>, "encode" | "decode">;
-
 export function messageKind<Name extends MessageName, Result, State = ApplyState>(
-  definition: Omit<MessageKind<Name, Result, State>, "encode" | "decode" | "redact"> & Partial<Codec<Name>>,
+  definition: Omit<MessageKind<Name, Result, State>, "encode" | "decode" | "redact">,
 ): MessageKind<Name, Result, State> {
   const { schema, secretFields } = definition;
   const kind: MessageKind<Name, Result, State> = {

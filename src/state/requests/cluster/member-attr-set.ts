@@ -1,6 +1,5 @@
 /** Publishes a member's name and client URLs. */
 
-import { decodeMemberAttrSet, encodeMemberAttrSet } from "../../../codec/membership.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import { membershipKind } from "./membership-kind.ts";
 
@@ -8,8 +7,6 @@ export const clusterMemberAttrSet = membershipKind({
   field: 1301,
   name: "clusterMemberAttrSet",
   schema: "ClusterMemberAttrSetRequest",
-  encode: encodeMemberAttrSet,
-  decode: decodeMemberAttrSet,
   change({ cluster }, { memberID, memberAttributes }) {
     const { name = "", clientUrls = [] } = memberAttributes ?? {};
     return cluster.applyAttributes(memberID as MemberId, name, clientUrls);

@@ -5,12 +5,11 @@ import type { MetaChange } from "../../../storage/backend/backend.ts";
 import type { MembershipState } from "../apply-state.ts";
 import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
-import { type Codec, type MessageKind, messageKind } from "../message-kind.ts";
+import { type MessageKind, messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 
 interface MembershipRequest<Name extends MessageName>
-  extends Pick<MessageKind<Name, void>, "field" | "name" | "schema">,
-    Partial<Codec<Name>> {
+  extends Pick<MessageKind<Name, void>, "field" | "name" | "schema"> {
   change(state: MembershipState, request: MessageOf<Name>): readonly MetaChange[];
 }
 

@@ -1,6 +1,5 @@
 /** Sets the cluster version. The leader proposes the version that all members support. */
 
-import { decodeVersionSet, encodeVersionSet } from "../../../codec/membership.ts";
 import { etcdVersion } from "../../../lib/versions.ts";
 import type { MembershipState } from "../apply-state.ts";
 import { detectDowngrade } from "./detect-downgrade.ts";
@@ -10,8 +9,6 @@ export const clusterVersionSet = membershipKind({
   field: 1300,
   name: "clusterVersionSet",
   schema: "ClusterVersionSetRequest",
-  encode: encodeVersionSet,
-  decode: decodeVersionSet,
   change({ cluster, logger }: MembershipState, { ver }) {
     detectDowngrade(ver);
     logger.info(cluster.version === undefined ? "set initial cluster version" : "updated cluster version", {
