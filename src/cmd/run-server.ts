@@ -15,10 +15,11 @@ import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger } from "../lib/logger.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
-import { localZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
+import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { banner, consoleUrl } from "./banner.ts";
 import { untilStopped } from "./until-stopped.ts";
 
+const localZone = await openLocalZone();
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
 
 /**

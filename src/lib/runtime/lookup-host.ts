@@ -12,9 +12,9 @@
  * `localhost` resolves to loopback even if neither /etc/hosts nor DNS defines it (RFC 6761, section 6.3).
  */
 import type { LookupAddress } from "node:dns";
-import { getServers, lookup, Resolver, setServers } from "node:dns/promises";
 import { readFile } from "node:fs/promises";
 import { isIP, type LookupFunction } from "node:net";
+import { dns } from "./lazy-builtins.ts";
 
 /** A hostname does not exist or cannot currently be resolved. */
 export class LookupError extends Error {
@@ -88,13 +88,13 @@ interface BunDns {
 const bunDns = process.platform === "linux" ? (globalThis as { Bun?: { dns: BunDns } }).Bun?.dns : undefined;
 
 async function queryResolver(hostname: string): Promise<LookupAddress[]> {
-  if (bunDns === undefined) return lookup(hostname, { all: true });
+  if (bunDns === undefined) return dns().lookup(hostname, { all: true });
   try {
     return await bunDns.lookup(hostname, { backend: "c-ares" });
   } catch (error) {
     // c-ares reads /etc/resolv.conf only once. Reload it, so that a retry uses the current servers.
-    const servers = new Resolver().getServers();
-    if (servers.join() !== getServers().join()) setServers(servers);
+    const servers = new (dns().Resolver)().getServers();
+    if (servers.join() !== dns().getServers().join()) dns().setServers(servers);
     throw error;
   }
 }

@@ -1,5 +1,5 @@
 /** Looks up SRV records, using the system's DNS servers or the given ones. */
-import { Resolver } from "node:dns/promises";
+import { dns } from "./lazy-builtins.ts";
 import { LookupError } from "./lookup-host.ts";
 
 export interface SrvRecord {
@@ -15,7 +15,7 @@ export interface SrvRecord {
  * @throws LookupError with Go's message.
  */
 export async function lookupSrv(name: string, servers?: readonly string[]): Promise<SrvRecord[]> {
-  const resolver = new Resolver();
+  const resolver = new (dns().Resolver)();
   if (servers !== undefined) resolver.setServers([...servers]);
   try {
     const records = await resolver.resolveSrv(name);

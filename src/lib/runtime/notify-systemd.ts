@@ -3,8 +3,9 @@
  * etcd's packages. No runtime can send a datagram to a Unix socket, so this uses the C library. Node has no
  * FFI and runs `systemd-notify` instead, which requires `NotifyAccess=all` in the unit.
  */
-import { spawn } from "node:child_process";
+
 import type { Logger } from "../logger.ts";
+import { childProcess } from "./lazy-builtins.ts";
 import { openLibc } from "./libc.ts";
 
 const afUnix = 1;
@@ -65,7 +66,7 @@ function unixAddress(path: string): Uint8Array {
 
 function runSystemdNotify(state: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const child = spawn("systemd-notify", [state], { stdio: "ignore" });
+    const child = childProcess().spawn("systemd-notify", [state], { stdio: "ignore" });
     child.once("error", (error) => reject(new Error(`systemd-notify: ${error.message}`)));
     child.once("exit", (status) =>
       status === 0 ? resolve(true) : reject(new Error(`systemd-notify exited with status ${status}`)),

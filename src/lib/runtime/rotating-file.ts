@@ -24,7 +24,7 @@ import {
 import { rename, unlink, utimes } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { createGzip } from "node:zlib";
+import { zlib } from "./lazy-builtins.ts";
 
 export interface LogRotation {
   /** Maximum size of a file in bytes. */
@@ -261,7 +261,11 @@ export class RotatingFile {
 async function gzip(path: string): Promise<void> {
   const { mode, atime, mtime } = statSync(path);
   const part = path + compressed + unfinished;
-  await pipeline(createReadStream(path), createGzip(), createWriteStream(part, { mode: mode & 0o777 }));
+  await pipeline(
+    createReadStream(path),
+    zlib().createGzip(),
+    createWriteStream(part, { mode: mode & 0o777 }),
+  );
   await utimes(part, atime, mtime);
   await rename(part, path + compressed);
   await unlink(path);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { localZone, preciseWallMs } from "./wall-clock.ts";
+import { localZone, openLocalZone, preciseWallMs } from "./wall-clock.ts";
 
 it("stays close to the system clock and is monotonic", () => {
   let last = preciseWallMs();
@@ -36,7 +36,8 @@ it("has sub-millisecond precision", () => {
   assert.ok(fractions.size > 1);
 });
 
-it("returns the local UTC offset", () => {
+it("returns the local UTC offset", async () => {
   const zone = localZone(Date.now());
   assert.ok(Number.isInteger(zone) && Math.abs(zone) <= 14 * 60);
+  assert.ok((await openLocalZone())(Date.now()) === zone);
 });

@@ -1,4 +1,5 @@
 /** Wall-clock time with microsecond precision, which `Date` lacks. */
+import { openLibc } from "./libc.ts";
 
 let originMs = Number.NaN;
 /**
@@ -31,3 +32,17 @@ export function preciseWallMs(): number {
 
 /** Returns the local UTC offset in minutes, positive east of Greenwich. */
 export const localZone = (atMs: number): number => -new Date(atMs).getTimezoneOffset();
+
+/** `struct tm` as 64-bit words, and the index of `tm_gmtoff` in it. */
+const [tmWords, gmtoffWord] = [7, 5];
+
+/** Resolves to `localZone`, by the C library if possible: the first local `Date` loads ICU's time zones, which takes 6 ms. */
+export async function openLocalZone(): Promise<(atMs: number) => number> {
+  const libc = await openLibc({ localtime_r: { parameters: ["buffer", "buffer"], result: "i64" } });
+  if (libc === undefined) return localZone;
+  return (atMs) => {
+    const [time, tm] = [BigInt64Array.of(BigInt(Math.floor(atMs / 1000))), new BigInt64Array(tmWords)];
+    libc.localtime_r(new Uint8Array(time.buffer), new Uint8Array(tm.buffer));
+    return Number(tm[gmtoffWord]) / 60;
+  };
+}

@@ -11,9 +11,9 @@
 import { randomBytes } from "node:crypto";
 import { readFile, realpath, rm } from "node:fs/promises";
 import { join, sep } from "node:path";
-import { crc32 } from "node:zlib";
 import { writeTextFile } from "../../lib/disk.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
+import { crc32 } from "../../lib/runtime/crc32.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";

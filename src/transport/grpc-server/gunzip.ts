@@ -1,6 +1,6 @@
-import { gunzipSync } from "node:zlib";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { zlib } from "../../lib/runtime/lazy-builtins.ts";
 
 /**
  * Decompresses a message whose prefix has a nonzero flag. etcd links in grpc-go's gzip compressor, so clients
@@ -17,7 +17,7 @@ export function gunzipMessage(
   if (flag !== 1) throw internal(`grpc: received unexpected payload format ${flag}`);
   if (!isGzip) throw internal("grpc: compressed flag set with identity or empty encoding");
   try {
-    const plain = gunzipSync(message, { maxOutputLength: maxBytes });
+    const plain = zlib().gunzipSync(message, { maxOutputLength: maxBytes });
     return new Uint8Array(plain.buffer, plain.byteOffset, plain.length);
   } catch (cause) {
     const code = (cause as { code?: unknown }).code;

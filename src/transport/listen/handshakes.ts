@@ -1,5 +1,6 @@
 import type { Socket } from "node:net";
-import { createServer, type TLSSocket, type TlsOptions, type Server as TlsServer } from "node:tls";
+import type { TLSSocket, TlsOptions, Server as TlsServer } from "node:tls";
+import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import type { TlsGate } from "./tls-gate.ts";
 
 export interface HandshakeEvents {
@@ -27,7 +28,7 @@ export class Handshakes {
 
   constructor(gate: TlsGate, options: ServerOptions, { onSecure, onFailed }: HandshakeEvents) {
     const create = (changes: TlsOptions, secured: HandshakeEvents["onSecure"]): TlsServer => {
-      const server = createServer({ ...gate.serverOptions, ...options, ...changes });
+      const server = tls().createServer({ ...gate.serverOptions, ...options, ...changes });
       server.on("secureConnection", secured);
       server.on("tlsClientError", onFailed);
       return server;

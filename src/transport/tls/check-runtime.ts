@@ -3,7 +3,7 @@
  * being ignored.
  */
 import type { X509Certificate } from "node:crypto";
-import { createSecureContext } from "node:tls";
+import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { fieldsOf, keyUsageBit } from "./certificate-fields.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
@@ -35,7 +35,7 @@ export function hasUnsupportedKeyUsage(certificate: X509Certificate): boolean {
 
 function isKnown(suite: string): boolean {
   try {
-    createSecureContext({ ciphers: suite });
+    tls().createSecureContext({ ciphers: suite });
     return true;
   } catch {
     return false;

@@ -1,6 +1,7 @@
 /** Outgoing TLS connections that verify the server's certificate as etcd does. */
-import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
+import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { hostForRequest } from "../../lib/request-host.ts";
+import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hostnameError, peerCertificate } from "./certificate-names.ts";
 import { peerCertificateError } from "./verify-peer-certificate.ts";
 
@@ -14,7 +15,7 @@ export const verified = "verified";
  */
 export function connectVerified(options: ConnectionOptions): TLSSocket {
   // Otherwise the runtime would close the connection before the certificate could be verified here.
-  const socket = connect({ ...options, rejectUnauthorized: false });
+  const socket = tls().connect({ ...options, rejectUnauthorized: false });
   socket.once("secureConnect", () => {
     const error = options.rejectUnauthorized === false ? undefined : verifyServer(socket, options);
     if (error === undefined) socket.emit(verified);

@@ -1,7 +1,8 @@
 /** Loads and validates certificates, keys, CAs and revocation lists. */
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { type ConnectionOptions, createSecureContext, type TlsOptions } from "node:tls";
+import type { ConnectionOptions, TlsOptions } from "node:tls";
+import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";
 import { type RevocationList, readRevocationList } from "./read-crl.ts";
@@ -61,8 +62,8 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
     ...(settings.serverName !== "" && { servername: settings.serverName }),
   };
   // Surface any runtime errors now instead of during a handshake.
-  createSecureContext(server);
-  createSecureContext({ ...common, ...clientPair });
+  tls().createSecureContext(server);
+  tls().createSecureContext({ ...common, ...clientPair });
   return { server, client, revoked };
 }
 

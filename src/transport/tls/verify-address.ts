@@ -3,8 +3,8 @@
  * one of its DNS names. A certificate with neither is accepted from any address.
  */
 import type { X509Certificate } from "node:crypto";
-import { reverse } from "node:dns/promises";
 import { goQuote } from "../../lib/go-quote.ts";
+import { dns } from "../../lib/runtime/lazy-builtins.ts";
 import { lookupHost } from "../../lib/runtime/lookup-host.ts";
 import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 
@@ -16,7 +16,7 @@ export interface Resolver {
 }
 
 export const systemResolver: Resolver = {
-  reverse: (address) => reverse(address),
+  reverse: (address) => dns().reverse(address),
   lookup: async (name) => (await lookupHost(name)).map(({ address }) => address),
 };
 

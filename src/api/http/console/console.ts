@@ -3,8 +3,8 @@
  * client, with the permissions of the logged-in user, so it needs no endpoints of its own.
  */
 import { createHash } from "node:crypto";
-import { gunzipSync, gzipSync } from "node:zlib";
 import type { Context, Hono } from "hono";
+import { zlib } from "../../../lib/runtime/lazy-builtins.ts";
 import { rejectOtherMethods } from "../health.ts";
 
 /** Allows scripts, styles, images and API calls from this origin only, and nothing inline. */
@@ -70,7 +70,7 @@ const acceptsHtml = (context: Context): boolean => /\btext\/html\b/.test(context
 /** Adds the element through which the gzipped page finds the control server. */
 function withControlUrl(page: Buffer, controlUrl: string): Buffer<ArrayBuffer> {
   const meta = `<meta name="etclite-control" content="${controlUrl}" />`;
-  return gzipSync(gunzipSync(page).toString().replace("</head>", `${meta}</head>`));
+  return zlib().gzipSync(zlib().gunzipSync(page).toString().replace("</head>", `${meta}</head>`));
 }
 
 function createAssetHandler(
@@ -99,7 +99,7 @@ function createAssetHandler(
     if (/\bgzip\b/.test(context.req.header("accept-encoding") ?? "")) {
       return new Response(compressed, { headers: { ...headers, "Content-Encoding": "gzip" } });
     }
-    plain ??= gunzipSync(compressed);
+    plain ??= zlib().gunzipSync(compressed);
     return new Response(plain, { headers });
   };
 }
