@@ -68,6 +68,8 @@ function buildArguments(): string[] {
     ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm"]),
     // Without splitting, all subcommands form one module and every start loads code that it does not need.
     ...(values["no-splitting"] ? [] : ["--splitting"]),
+    // Startup code runs once, so compiling it costs more than it saves. See `delayCompilation`.
+    "--compile-jit-policy=30",
     // The server must not pick up .env or bunfig.toml from its working directory.
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",

@@ -28,9 +28,9 @@ describe("--memory-limit", () => {
   });
 
   it("rejects a limit that is too small for the runtime or for the largest request", async () => {
-    assert.match((await loadInvalid({ args: ["--memory-limit=64MiB"] })).error, /at least 96MiB/);
+    assert.match((await loadInvalid({ args: ["--memory-limit=63MiB"] })).error, /at least 64MiB/);
     const args = ["--memory-limit=128MiB", `--max-request-bytes=${10 * MiB}`];
-    assert.match((await loadInvalid({ args })).error, /at least 144MiB/);
+    assert.match((await loadInvalid({ args })).error, /at least 132MiB/);
   });
 });
 
@@ -42,18 +42,28 @@ describe("memoryBudget", () => {
 
   it("leaves 64 MiB of any limit to the runtime", () => {
     for (const limitMiB of [128, 256, 1024, 65_536]) {
-      const { limitBytes, collectAboveBytes, ...budgets } = memoryBudget(
-        configFromObject({}),
-        limitMiB * MiB,
-      );
+      const {
+        limitBytes,
+        collectAboveBytes,
+        mayCompile: _,
+        ...budgets
+      } = memoryBudget(configFromObject({}), limitMiB * MiB);
       const totalBytes = Object.values(budgets).reduce((sum, bytes) => sum + bytes);
       assert.ok(totalBytes <= limitBytes - 64 * MiB, `${totalBytes} of ${limitBytes} bytes`);
       assert.ok(collectAboveBytes < limitBytes);
     }
   });
 
+  it("disables the JIT below 96 MiB", () => {
+    const budgets = [64, 95, 96].map((limitMiB) => memoryBudget(configFromObject({}), limitMiB * MiB));
+    assert.deepEqual(
+      budgets.map(({ mayCompile }) => mayCompile),
+      [false, false, true],
+    );
+  });
+
   it("uses the budgets of the smallest limit in a smaller cgroup", () => {
-    const [tiny, smallest] = [16, 96].map((limitMiB) => memoryBudget(configFromObject({}), limitMiB * MiB));
+    const [tiny, smallest] = [16, 64].map((limitMiB) => memoryBudget(configFromObject({}), limitMiB * MiB));
     assert.deepEqual({ ...tiny, limitBytes: 0 }, { ...smallest, limitBytes: 0 });
   });
 });

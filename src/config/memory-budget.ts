@@ -5,10 +5,11 @@ const MiB = 1024 * 1024;
 
 /** Memory that no budget controls: the runtime, compiled code, the backend's thread and short-lived garbage. */
 const runtimeBytes = 96 * MiB;
-/** The same under light load. */
-const runtimeBytesMin = 64 * MiB;
-/** The budgets are never derived from less than this. */
-const sharedBytesMin = 32 * MiB;
+/** The same without compiled code, and with frequent collections. */
+const runtimeBytesMin = 52 * MiB;
+const limitBytesMin = 64 * MiB;
+/** Below 128 MiB, the budgets are derived from this fraction of the limit. */
+const sharedFractionMin = 1 / 4;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
 const copiesPerWrite = 8;
 /** Holds what 100 HTTP/2 connections may send before flow control reaches them. */
@@ -44,6 +45,8 @@ export interface MemoryBudget {
   readonly connectionResponseBytes: number;
   /** Anonymous memory above which garbage is collected earlier than the runtime would. */
   readonly collectAboveBytes: number;
+  /** Whether there is memory for compiled code, which takes 20 MiB or more under load. */
+  readonly mayCompile: boolean;
 }
 
 type MemorySettings = Pick<Settings, "memoryLimitBytes" | "storageCacheBytes" | "storageOverlayBytes">;
@@ -51,7 +54,11 @@ type MemorySettings = Pick<Settings, "memoryLimitBytes" | "storageCacheBytes" | 
 /** Derives every budget from `--memory-limit` or, if that is 0, from `systemBytes`: the cgroup's or host's memory. */
 export function memoryBudget(settings: MemorySettings, systemBytes: number): MemoryBudget {
   const limitBytes = settings.memoryLimitBytes || systemBytes;
-  const sharedBytes = Math.max(limitBytes - runtimeBytes, sharedBytesMin);
+  const usableBytes = Math.max(limitBytes, limitBytesMin);
+  const sharedBytes = Math.max(
+    usableBytes - runtimeBytes,
+    Math.min(usableBytes * sharedFractionMin, 32 * MiB),
+  );
   const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
   return {
     limitBytes,
@@ -67,13 +74,14 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
-    collectAboveBytes: Math.floor((Math.max(limitBytes, runtimeBytesMin + sharedBytesMin) * 5) / 8),
+    collectAboveBytes: Math.floor((usableBytes * 5) / 8),
+    mayCompile: limitBytes >= runtimeBytes,
   };
 }
 
 /** Returns the smallest limit at which a member can process requests of `maxRequestBytes`. */
 export function memoryLimitBytesMin(maxRequestBytes: number): number {
-  return runtimeBytesMin + Math.max(sharedBytesMin, copiesPerWrite * maxRequestBytes);
+  return Math.max(limitBytesMin, runtimeBytesMin + copiesPerWrite * maxRequestBytes);
 }
 
 /** Formats a size in the syntax of `--memory-limit`, rounded up. */

@@ -79,7 +79,7 @@ describe("the memory limit in the log", () => {
   it("names its source, and warns only if the cgroup is too small", () => {
     assert.match(logOf("0", 128), /"memory-limit":"128MiB","source":"cgroup"/);
     assert.doesNotMatch(logOf("0", 128), /warn/);
-    assert.match(logOf("0", 64), /"warn".*"available":"64MiB","required":"96MiB"/);
+    assert.match(logOf("0", 48), /"warn".*"available":"48MiB","required":"64MiB"/);
     assert.match(logOf("1GiB", 128), /"warn".*"available":"128MiB","required":"1024MiB"/);
   });
 });

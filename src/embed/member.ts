@@ -97,8 +97,6 @@ export interface RunningMember {
   failure(): Error | undefined;
   /** Resolves when the member has been removed from its cluster. The caller must then stop it. */
   readonly removed: Promise<void>;
-  /** Returns a counter that increases with activity, for detecting an idle member. */
-  activity(): number;
   /** Transfers leadership, completes in-flight requests and releases all resources. Idempotent. */
   stop(): Promise<void>;
   /** Like `stop`, but without a leadership transfer, a lease checkpoint or a grace period. */
@@ -243,7 +241,6 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     clientPorts: ports.clientPorts,
     endpoint: endpointOf(config, ports.clientPorts),
     started,
-    activity: () => server.machine.appliedIndex + ports.clients.counters.streamsOpened,
     stop: () => shutdown.run(shutdownGraceMs),
     abort: () => shutdown.run(0),
   };

@@ -6,9 +6,9 @@ import { aborted } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { exists } from "../lib/runtime/exists.ts";
+import { shrinkUnderLightLoad } from "../lib/runtime/light-load.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
 import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
-import { releaseMemoryWhenIdle } from "../lib/runtime/release-memory.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
@@ -119,8 +119,9 @@ async function supervise(
     if (isCorruption(error) || isReplaceable(config, error)) unusable = error;
     else onFatal(error);
   });
-  const collector = releaseMemoryWhenIdle(member.activity);
-  const pressure = processMemory && collectUnderPressure(memoryBudgetOf(config), processMemory, systemClock);
+  const budget = memoryBudgetOf(config);
+  const shrinking = processMemory && shrinkUnderLightLoad(processMemory, systemClock, budget.mayCompile);
+  const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
   try {
     if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
       logger.info("ready to serve client requests");
@@ -130,7 +131,7 @@ async function supervise(
     // After an error the process may continue, halted or with new data.
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
   } finally {
-    collector.stop();
+    shrinking?.stop();
     pressure?.stop();
     await member.stop();
   }

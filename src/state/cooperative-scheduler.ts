@@ -2,8 +2,10 @@
  * Runs long reads cooperatively in time slices. All reads share a bounded part of each event-loop iteration,
  * round-robin, so they never block other work, whatever their number and size.
  */
+
 import { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Clock } from "../lib/clock.ts";
+import { busyWork, noteWork } from "../lib/runtime/light-load.ts";
 import type { DiskSteps, Pause } from "../lib/steps.ts";
 
 /**
@@ -26,6 +28,9 @@ const shareMaxMs = 5;
 const sliceMs = 0.35;
 /** A job counts as short until it has run this many slices. */
 const shortSlices = 8;
+
+/** The JIT starts after ten iterations that left jobs queued. */
+const workPerIteration = busyWork / 10;
 
 /** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
@@ -157,6 +162,7 @@ export class CooperativeScheduler {
     );
     if (this.#queued === 0) return;
     this.#lastIterationEndMs = nowMs;
+    noteWork(workPerIteration);
     this.#schedule();
   }
 

@@ -58,7 +58,7 @@ export interface StorageOptions {
 }
 
 /** Cached rows that no range has used for this long are evicted. */
-const rowsUnusedMs = 60_000;
+const rowsUnusedMs = 15_000;
 /** How long reads of a replaced store may continue. */
 const retireGraceMs = 5_000;
 const retirePollIntervalMs = 100;

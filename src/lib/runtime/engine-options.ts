@@ -4,8 +4,8 @@
  * variables and executes itself again. A running process has no equivalent: `Bun.unsafe.setJITPolicy` delays only
  * the two lower tiers, and `noFTL` is permanent and cannot reach private methods.
  */
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { openLibc } from "./libc.ts";
+// This runs twice per start, so it avoids node:fs, which takes as long to load as the runtime itself.
+import { type CFunctions, openLibc } from "./libc.ts";
 
 /** The defaults of the variables. Bun exits on an unknown `BUN_JSC_` option, which the `compiled` suite would detect. */
 export const engineOptions: Readonly<Record<string, string>> = {
@@ -15,17 +15,11 @@ export const engineOptions: Readonly<Record<string, string>> = {
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "2000000",
   // Collect when the heap has doubled. By default it triples on a host with 16 GiB or more.
   BUN_JSC_heapGrowthMaxIncrease: "1",
+  // A thread that prepares heap blocks in advance costs more CPU time than it saves, and 1.5 MiB.
+  BUN_JSC_useWarmUpMarkedBlocks: "0",
   // By default, the allocator keeps 4 MiB of large free blocks resident.
   MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
 };
-
-/**
- * For short commands on Bun: code is compiled only after 30 times as many runs as usual. Compiling the code that loads the protobuf
- * descriptors would double the CPU time of `etcdctl get`. The loops of a long command still reach the threshold.
- */
-export function delayJit(): void {
-  (globalThis as { Bun?: { unsafe: { setJITPolicy?(scale: number): void } } }).Bun?.unsafe.setJITPolicy?.(30);
-}
 
 /** Bun stores the modules of a compiled binary in this virtual directory. */
 const isCompiled = import.meta.url.startsWith("file:///$bunfs/");
@@ -33,6 +27,13 @@ const isCompiled = import.meta.url.startsWith("file:///$bunfs/");
 /** From <sys/auxv.h> and <fcntl.h>. */
 const atExecFn = 31;
 const fSetFd = 2;
+const eventLoopPrefix = "anon_inode:";
+
+type GlobClass = new (
+  pattern: string,
+) => { scanSync(options: { cwd: string; onlyFiles: boolean }): Iterable<string> };
+
+const cString = (text: string): Uint8Array => Buffer.from(`${text}\0`);
 
 /**
  * Replaces this process with the same binary, run with `engineOptions`. The process ID, name, arguments and
@@ -48,42 +49,48 @@ export async function restartWithEngineOptions(): Promise<void> {
     fcntl: { parameters: ["i32", "i32", "i32"], result: "i32" },
     getauxval: { parameters: ["u64"], result: "i64" },
     execv: { parameters: ["u64", "buffer"], result: "i32" },
+    open: { parameters: ["buffer", "i32"], result: "i32" },
+    read: { parameters: ["i32", "buffer", "u64"], result: "i64" },
+    close: { parameters: ["i32"], result: "i32" },
+    readlink: { parameters: ["buffer", "buffer", "u64"], result: "i64" },
   });
-  const state = readProcessState();
-  if (libc === undefined || state === undefined) return;
+  const commandLine = libc && readCommandLine(libc);
+  if (libc === undefined || commandLine === undefined) return;
   for (const [name, value] of missing) {
-    if (libc.setenv(Buffer.from(`${name}\0`), Buffer.from(`${value}\0`), 1) !== 0) return;
+    if (libc.setenv(cString(name), cString(value), 1) !== 0) return;
   }
   // Bun marks the inherited descriptors close-on-exec.
-  for (const fd of state.inherited) libc.fcntl(fd, fSetFd, 0);
+  for (const fd of inheritedDescriptors(libc)) libc.fcntl(fd, fSetFd, 0);
   const { ptr } = await import("bun:ffi");
-  const address = ptr(state.commandLine);
-  const argv = BigUint64Array.from(
-    [...argumentOffsets(state.commandLine).map((at) => address + at), 0],
-    BigInt,
-  );
+  const address = ptr(commandLine);
+  const argv = BigUint64Array.from([...argumentOffsets(commandLine).map((at) => address + at), 0], BigInt);
   // The process is named after the path that it was started with, which may be a link called etcd.
   libc.execv(libc.getauxval(atExecFn), new Uint8Array(argv.buffer));
 }
 
-/** Returns the NUL-terminated arguments and the inherited descriptors, or undefined without /proc. */
-function readProcessState(): { commandLine: Uint8Array; inherited: number[] } | undefined {
-  try {
-    const inherited = readdirSync("/proc/self/fd").map(Number).filter(isInherited);
-    return { commandLine: readFileSync("/proc/self/cmdline"), inherited };
-  } catch {
-    return undefined;
-  }
+/** Returns the arguments, each terminated by NUL, or undefined without /proc. */
+function readCommandLine(libc: CFunctions<"open" | "read" | "close">): Uint8Array | undefined {
+  const fd = libc.open(cString("/proc/self/cmdline"), 0);
+  if (fd < 0) return undefined;
+  const chunks: Uint8Array[] = [];
+  let length: number;
+  do {
+    const chunk = new Uint8Array(4096);
+    length = libc.read(fd, chunk, chunk.length);
+    chunks.push(chunk.subarray(0, length));
+  } while (length > 0);
+  libc.close(fd);
+  return length === 0 ? Buffer.concat(chunks) : undefined;
 }
 
-/** At startup, Bun itself has opened only the descriptors of its event loop. */
-function isInherited(fd: number): boolean {
-  try {
-    return !readlinkSync(`/proc/self/fd/${fd}`).startsWith("anon_inode:");
-  } catch {
-    // The descriptor of the directory listing is closed by now.
-    return false;
-  }
+/** At startup, Bun itself has opened only the descriptors of its event loop, and that of the listing, which is closed by now. */
+function inheritedDescriptors(libc: CFunctions<"readlink">): number[] {
+  const { Glob } = (globalThis as unknown as { Bun: { Glob: GlobClass } }).Bun;
+  const target = Buffer.alloc(eventLoopPrefix.length);
+  return [...new Glob("*").scanSync({ cwd: "/proc/self/fd", onlyFiles: false })].map(Number).filter((fd) => {
+    const length = libc.readlink(cString(`/proc/self/fd/${fd}`), target, target.length);
+    return length > 0 && target.toString("latin1", 0, length) !== eventLoopPrefix;
+  });
 }
 
 function argumentOffsets(commandLine: Uint8Array): number[] {

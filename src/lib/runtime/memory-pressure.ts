@@ -4,7 +4,15 @@
  */
 import { readFileSync } from "node:fs";
 import type { Clock } from "../clock.ts";
-import { canCollect, collectNow, collectSoon, delayCompilation } from "./release-memory.ts";
+import type { ThreadEngine } from "./light-load.ts";
+import {
+  canCollect,
+  collectNow,
+  collectSoon,
+  delayCompilation,
+  discardCode,
+  suspendCompilation,
+} from "./release-memory.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;
@@ -34,8 +42,17 @@ export interface ProcessMemory {
 }
 
 /** This process's memory, or undefined if the runtime cannot force a collection. */
-export const processMemory: ProcessMemory | undefined = canCollect
-  ? { anonymousBytes, collectSoon, collectNow, delayCompilation }
+export const processMemory: (ProcessMemory & ThreadEngine) | undefined = canCollect
+  ? {
+      anonymousBytes,
+      cpuMs,
+      heapBytes: () => process.memoryUsage().heapUsed,
+      collectSoon,
+      collectNow,
+      discardCode,
+      delayCompilation,
+      suspendCompilation,
+    }
   : undefined;
 
 /** The polls of the running `collectUnderPressure` calls. */
@@ -95,6 +112,11 @@ export function collectUnderPressure(
       memory.delayCompilation(false);
     },
   };
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
 }
 
 function anonymousBytes(): number {

@@ -1,60 +1,47 @@
-/**
- * Releases memory when the server is idle. Garbage collection is triggered by allocation, so the garbage from
- * a burst of requests otherwise stays resident while the server is idle. Only Bun can force a collection; on
- * other runtimes the collect functions do nothing.
- */
+/** Controls the garbage collector and the JIT of the calling thread. Only Bun can; on other runtimes these do nothing. */
 
-interface Collector {
+interface Engine {
   gc(force: boolean): unknown;
+  shrink(): void;
   readonly unsafe: { setJITPolicy?(scale: number): void };
 }
 
-const collector = (globalThis as { Bun?: Collector }).Bun;
+const engine = (globalThis as { Bun?: Engine }).Bun;
 
-export const canCollect = collector !== undefined;
+export const canCollect = engine !== undefined;
 
-/** Runs a synchronous collection. Meant for workers, where blocking the event loop is harmless. */
+/** Runs a synchronous collection, which blocks the event loop. */
 export function collectNow(): void {
-  collector?.gc(true);
+  engine?.gc(true);
 }
 
 /** Requests a collection without blocking. */
 export function collectSoon(): void {
-  collector?.gc(false);
+  engine?.gc(false);
 }
+
+/** Discards the compiled code, which no collection frees while it is in use, and runs a synchronous collection. */
+export function discardCode(): void {
+  engine?.shrink();
+}
+
+const compilation = { isDelayed: false, isSuspended: false };
 
 /**
  * While delayed, a function must run 30 times as often before it is compiled. Varied load otherwise compiles thousands of
- * functions that are only warm, and no collection frees their code.
+ * functions that are only warm. The binary starts that way (see compile.ts).
  */
 export function delayCompilation(isDelayed: boolean): void {
-  collector?.unsafe.setJITPolicy?.(isDelayed ? 30 : 1);
+  compilation.isDelayed = isDelayed;
+  applyPolicy();
 }
 
-/**
- * Polling interval of `releaseMemoryWhenIdle`. The server is idle if the work counter is unchanged between
- * two polls.
- */
-const pollIntervalMs = 1_000;
+/** While suspended, nothing is compiled, and compiled code stays in use. */
+export function suspendCompilation(isSuspended: boolean): void {
+  compilation.isSuspended = isSuspended;
+  applyPolicy();
+}
 
-/** Idle polls after which the backend has finished flushing and cleaning up, which leaves garbage of its own. */
-const cleanedUpPolls = 17;
-
-/**
- * Collects garbage each time the server becomes idle. `work` returns a counter that increases with the work
- * done.
- */
-export function releaseMemoryWhenIdle(work: () => number): { stop(): void } {
-  let last = work();
-  /** Consecutive idle polls; undefined until some work has been done. */
-  let idlePolls: number | undefined;
-  const timer = setInterval(() => {
-    const now = work();
-    if (now !== last) idlePolls = 0;
-    else if (idlePolls !== undefined) idlePolls++;
-    last = now;
-    if (idlePolls === 1 || idlePolls === cleanedUpPolls) collectSoon();
-  }, pollIntervalMs);
-  timer.unref?.();
-  return { stop: () => clearInterval(timer) };
+function applyPolicy(): void {
+  engine?.unsafe.setJITPolicy?.(compilation.isSuspended ? 1_000_000 : compilation.isDelayed ? 30 : 1);
 }

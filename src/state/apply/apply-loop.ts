@@ -8,6 +8,7 @@ import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
+import { noteWork } from "../../lib/runtime/light-load.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";
@@ -60,6 +61,7 @@ export class ApplyLoop {
   /** Queues committed entries and applies as many as fit in the time budget of this event-loop iteration. */
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
+    noteWork(entries.length);
     this.#batches.push(entries as Entry[]);
     if (!this.#scheduled && !this.#running) this.#run();
   }

@@ -1,6 +1,7 @@
 /** Workloads that each move more data than the memory limit, in a different way. A failed request rejects. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { Client } from "../../../../src/client/client.ts";
 import { put } from "../../../../src/client/methods/kv.ts";
@@ -60,6 +61,21 @@ function watchObjects(client: GrpcClient, count: number): Promise<void> {
   });
 }
 
+/** Updates ten keys per second. */
+export async function lightLoad(clients: Clients, seconds: number): Promise<void> {
+  const value = randomBytes(512);
+  await repeat(clients.slice(0, 1), { count: 10 * seconds, callers: 1 }, (client, index) =>
+    Promise.all([putMany(client, [objectKey(index % 200)], value), sleep(100)]),
+  );
+}
+
+export function burst(clients: Clients): Promise<void> {
+  const value = randomBytes(1024);
+  return repeat(clients, { count: 10_000, callers: 200 }, (client, index) =>
+    putMany(client, [objectKey(index % 1000)], value),
+  );
+}
+
 /** In order: the lists and the replay read what the first workload wrote. */
 export const workloads: Readonly<
   Record<string, (clients: Clients, urls: readonly string[]) => Promise<unknown>>
@@ -78,6 +94,18 @@ export const workloads: Readonly<
       const response = await callKv(client, "Range", encode(RangeRequestSchema, range));
       assert.equal(fromBinary(RangeResponseSchema, response).kvs.length, 500);
     }),
+  "a list and a snapshot of 100 MB": async ([client]) => {
+    const list = await callKv(client!, "Range", encode(RangeRequestSchema, objectRange));
+    assert.equal(fromBinary(RangeResponseSchema, list).kvs.length, objects);
+    let snapshotBytes = 0;
+    const call = client!.call("/etcdserverpb.Maintenance/Snapshot", (message) => {
+      snapshotBytes += message.length;
+    });
+    call.send(new Uint8Array());
+    call.end();
+    await call.ended;
+    assert.ok(snapshotBytes > objects * objectBytes);
+  },
   "two watchers that replay 100 MB": (clients) =>
     Promise.all(clients.slice(0, 2).map((client) => watchObjects(client, objects))),
   // With Bun's node:http2 as the client, some of these calls would be reset: it ignores smaller windows on open streams.
