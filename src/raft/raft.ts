@@ -82,6 +82,9 @@ export class Raft {
   hasAskedWitness = false;
   /** Whether the server is shutting down, so that a solo term would lock the peer out. */
   isStopping = false;
+  /** When this member was last solo, and how many solo terms have closely followed the one before. */
+  lastSoloTick = Number.NEGATIVE_INFINITY;
+  relapses = 0;
 
   // Leader state.
   /** The target of the leadership transfer in progress (dissertation 3.10). */

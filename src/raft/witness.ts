@@ -18,6 +18,8 @@ const soloContext = Uint8Array.of(0x53);
 const peerFirstTicks = 3;
 /** Election timeouts for which the peer of a solo leader must keep up. */
 const keepUpTimeouts = 3;
+/** A solo term is a relapse if it starts within this many election timeouts of the previous one's end. */
+const relapseTimeouts = 300;
 /** Election timeouts for which a candidate waits for the witness. The server rejects the request earlier if it fails. */
 const grantTimeouts = 10;
 
@@ -83,7 +85,10 @@ function campaignSolo(raft: Raft): void {
 function leadSolo(raft: Raft): void {
   countVote(raft, raft.id, true);
   countVote(raft, raft.tracker.witness!, true);
-  if (raft.role === "leader") raft.tracker.soloLeader = raft.id;
+  if (raft.role !== "leader") return;
+  raft.tracker.soloLeader = raft.id;
+  const isRelapse = raft.ticks - raft.lastSoloTick < relapseTimeouts * raft.config.electionTicks;
+  raft.relapses = isRelapse ? raft.relapses + 1 : 0;
 }
 
 /** Call at the end of every tick while the configuration has a witness. */
@@ -101,13 +106,15 @@ export function tickWitness(raft: Raft): void {
   timePeer(raft, peer);
   if (tracker.isSolo) {
     // Rule 5.
-    if (peer.keptUpTicks < keepUpTimeouts * electionTicks || !mayCampaign(raft)) return;
+    raft.lastSoloTick = raft.ticks;
+    const backoff = 2 ** Math.min(Math.max(raft.relapses - 2, 0), 6);
+    if (peer.keptUpTicks < backoff * keepUpTimeouts * electionTicks || !mayCampaign(raft)) return;
     if (raft.leadTransferee !== noMember) return;
     becomeFollower(raft, raft.term, noMember);
     hup(raft, "transfer");
   } else if (raft.isStalled) {
     // If both disks are stalled, nothing would be gained.
-    if (peer.match > log.stable) askPeerToGoSolo(raft);
+    if (peer.match > log.stable && raft.writeTicks % electionTicks === 0) askPeerToGoSolo(raft);
   } else {
     // Rule 3.
     const stuckTicks = Math.max(peer.silentTicks, peer.stillTicks);

@@ -146,6 +146,18 @@ describe("a pair with a witness", () => {
     assert.deepEqual([cluster.leader, leader.node!.term], [leader, term]);
   });
 
+  it("stays solo instead of holding elections while the follower's disk keeps stalling", async () => {
+    const { cluster, client, leader, follower } = await started();
+    const { term } = leader.node!;
+    for (let round = 0; round < 12; round++) {
+      stall(follower, 1_500);
+      await client.put(leader, "a", "2");
+      stall(follower, 1);
+      await cluster.run(7_000);
+    }
+    assert.ok(leader.node!.term - term <= 10, `${leader.node!.term - term} elections`);
+  });
+
   it("fails over through a witness that is slower than the election timeout", async () => {
     const { pair, witness, leader, follower } = await started();
     witness.link = { ...healthyLink, oneWayMs: 1_200 };
