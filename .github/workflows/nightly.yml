@@ -66,6 +66,8 @@ jobs:
           - suite: sim --auto --minutes 10
           - suite: sim --lost-tails --minutes 10
           - suite: sim --shared-log --minutes 10
+          - suite: sim --witness --minutes 10
+          - suite: sim --witness --auto --minutes 10
           - suite: sim --bugs
           - suite: soak
           - suite: tla

@@ -3,6 +3,7 @@ import type { RaftServer } from "../../src/server/raft-server.ts";
 import type { Wal } from "../../src/storage/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
 import type { FaultKind } from "./faults.ts";
+import type { WitnessFaultKind } from "./witness-faults.ts";
 import type { DurableStore } from "./world/durable-store.ts";
 import type { AutoInputs } from "./world/sim-auto-host.ts";
 import type { SimMember } from "./world/sim-member.ts";
@@ -34,5 +35,6 @@ export interface InjectedBug {
   readonly autoFaults?: readonly AutoFaultKind[];
   /** Mean simulated time between `autoFaults`. */
   readonly autoFaultEveryMs?: number;
+  readonly witnessFaults?: readonly WitnessFaultKind[];
   readonly onServer?: (server: RaftServer, member: SimMember) => void;
 }

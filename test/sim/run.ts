@@ -21,6 +21,7 @@ const { values } = parseArgs({
     verbose: { type: "boolean", short: "v", default: false },
     auto: { type: "boolean", default: false },
     "lost-tails": { type: "boolean", default: false },
+    witness: { type: "boolean", default: false },
     "shared-log": { type: "boolean", default: false },
     /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
@@ -34,6 +35,7 @@ if (values.help) {
   --seeds N       number of seeds
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters, simultaneous starts and restores
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
+  --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
@@ -83,8 +85,10 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
         recovery[key] += report.recovery[key];
       continue;
     }
-    add(await new Simulation({ seed, isAuto: values.auto, losesTails: values["lost-tails"], ...log }).run());
-    if (values.auto) for (const simulate of startSimulations) await simulate({ seed, ...log });
+    const { auto: isAuto, witness: hasWitness } = values;
+    const options = { seed, isAuto, hasWitness, losesTails: values["lost-tails"], ...log };
+    add(await new Simulation({ ...options, ...(hasWitness && { faultyMs: 40_000 }) }).run());
+    if (isAuto && !hasWitness) for (const simulate of startSimulations) await simulate({ seed, ...log });
   } catch (error) {
     totals.failed++;
     console.error(error instanceof Error ? error.message : error);

@@ -31,6 +31,7 @@ import type { InjectedBug } from "./injected-bug.ts";
 import { LostTails } from "./lost-tails.ts";
 import { startReadFaults } from "./read-faults.ts";
 import { Runner } from "./runner.ts";
+import { WitnessFaults } from "./witness-faults.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
 import type { SimServer } from "./world/sim-member.ts";
 import { makeWatchedNode } from "./world/sim-node.ts";
@@ -43,9 +44,11 @@ export interface SimulationOptions {
   readonly isAuto?: boolean;
   /** Adds the faults in lost-tails.ts, in place of those in auto-faults.ts. */
   readonly losesTails?: boolean;
+  /** Runs two members and a witness, with the faults in witness-faults.ts in place of those in auto-faults.ts. */
+  readonly hasWitness?: boolean;
   /** Simulated time with faults. Default 20 s. */
   readonly faultyMs?: number;
-  /** Time limit of the recovery phase. Default 90 s. */
+  /** Time limit of the recovery phase. Default 90 s, or 400 s with a witness, whose retries back off. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
   /** Adds the faults in read-faults.ts. By default a third of the seeds have them, unless a bug is injected. */
@@ -95,6 +98,7 @@ export class Simulation {
   readonly #faults: Faults;
   readonly #autoFaults: AutoFaults | undefined;
   readonly #lostTails: LostTails | undefined;
+  #witnessFaults: WitnessFaults | undefined;
   readonly #watches: WatchClient[] = [];
   #operator: Operator | undefined;
   readonly #counts: WorkloadCounts = { completed: 0, failed: 0, unknown: 0 };
@@ -109,11 +113,12 @@ export class Simulation {
     this.#options = options;
     this.#random = new Prng(seed, 3);
     this.#changesHistory = bug?.changesHistory ?? new Prng(seed, 9).chance(0.5);
-    const size = options.size ?? bug?.size ?? (this.#random.chance(0.6) ? 3 : 5);
+    const size = (options.hasWitness ? 2 : options.size) ?? bug?.size ?? (this.#random.chance(0.6) ? 3 : 5);
     this.#cluster = new SimCluster({
       seed,
       size,
       isAuto: options.isAuto === true,
+      hasWitness: options.hasWitness === true,
       settings: { ...this.#randomSettings(), ...options.settings },
       ...(log === undefined ? {} : { log }),
       hooks: {
@@ -166,9 +171,11 @@ export class Simulation {
       },
     });
     const { events } = this.#cluster;
-    this.#runner = new Runner(events, options.calmMsMax);
+    this.#runner = new Runner(events, options.calmMsMax ?? (options.hasWitness ? 400_000 : undefined));
     this.#members = new MembersCheck(this.#truth, () => events.nowMs);
     this.#leases = new LeaseCheck(this.#truth);
+    // A pair needs seconds to become redundant again, so its requests and faults are further apart.
+    const pace = options.hasWitness ? 8 : 1;
     const network = new ClientNetwork(events, new Prng(seed, 4));
     this.#workload = {
       cluster: this.#cluster,
@@ -180,15 +187,16 @@ export class Simulation {
       leases: this.#leases,
       fail: (error) => this.#runner.fail(error),
       isOver: () => this.#isOver,
-      pauseMs: 5 + this.#random.below(60),
+      pauseMs: (5 + this.#random.below(60)) * pace,
       counts: this.#counts,
       lull: { untilMs: 0 },
     };
+    const plan = planFaults(new Prng(seed, 8));
     this.#faults = new Faults(
       this.#cluster,
       network,
       new Prng(seed, 6),
-      options.plan ?? planFaults(new Prng(seed, 8)),
+      options.plan ?? { ...plan, everyMs: plan.everyMs * pace },
     );
     if (options.losesTails ?? bug?.losesTails) {
       this.#lostTails = new LostTails({
@@ -197,7 +205,7 @@ export class Simulation {
         truth: this.#truth,
         random: new Prng(seed, 12),
       });
-    } else if (options.isAuto)
+    } else if (options.isAuto && !options.hasWitness)
       this.#autoFaults = new AutoFaults(this.#cluster, this.#faults, new Prng(seed, 10), {
         kinds: bug?.autoFaults,
         ...(bug?.autoFaultEveryMs !== undefined && { everyMs: bug.autoFaultEveryMs }),
@@ -216,6 +224,7 @@ export class Simulation {
       if (this.#options.hasReadFaults ?? (random.chance(1 / 3) && !this.#options.bug))
         startReadFaults(this.#cluster, this.#faults, random, () => this.#readFaults++);
       this.#lostTails?.start();
+      if (this.#options.hasWitness) this.#startWitnessFaults();
       this.#scheduleChecks();
       await this.#runner.runUntil(faultyMs);
       await this.#recover();
@@ -223,7 +232,7 @@ export class Simulation {
     } catch (error) {
       const what = error instanceof Error ? error.message : String(error);
       const at = `seed ${seed}, at ${this.#cluster.events.nowMs.toFixed(0)} ms`;
-      const flags = `${this.#options.isAuto ? " --auto" : ""}${this.#lostTails ? " --lost-tails" : ""}`;
+      const flags = `${this.#options.isAuto ? " --auto" : ""}${this.#lostTails ? " --lost-tails" : ""}${this.#witnessFaults ? " --witness" : ""}`;
       throw new Error(`${at}: ${what}\n  replay: npm run suite -- sim${flags} --seed ${seed} --seeds 1`, {
         cause: error,
       });
@@ -231,6 +240,13 @@ export class Simulation {
       this.#isOver = true;
     }
     return this.#report();
+  }
+
+  #startWitnessFaults(): void {
+    const { seed, isAuto = false, bug } = this.#options;
+    const plan = { isAuto, kinds: bug?.witnessFaults };
+    this.#witnessFaults = new WitnessFaults(this.#cluster, this.#faults, new Prng(seed, 22), plan);
+    this.#witnessFaults.start();
   }
 
   #randomSettings(): Partial<RaftServerSettings> {
@@ -250,7 +266,7 @@ export class Simulation {
   #startClients(): void {
     const workload = this.#workload;
     startKeyClients(workload, this.#random);
-    if (this.#random.chance(0.5) && !this.#options.isAuto) {
+    if (this.#random.chance(0.5) && !this.#options.isAuto && !this.#options.hasWitness) {
       this.#operator = new Operator(workload, 100 + this.#random.below(1_500));
       this.#operator.start();
     }
@@ -264,6 +280,7 @@ export class Simulation {
       const readable = this.#cluster.members.filter(({ failsReads }) => !failsReads);
       this.#runner.check(() => this.#members.compare(readable));
       this.#runner.check(() => this.#leases.checkNewEntries());
+      this.#runner.check(() => this.#witnessFaults?.check());
       const alarm = this.#cluster.running.map(({ auto }) => auto.monitor?.splitBrain).find(Boolean);
       if (alarm !== undefined) this.#runner.fail(new Violation("no split brain", alarm));
       this.#scheduleChecks();
@@ -314,8 +331,8 @@ export class Simulation {
       if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
       if (node?.isRecovering) return `${name} to recover from its loss`;
     }
-    const missing = this.#operator?.missing;
-    if (missing !== undefined) return missing;
+    const missing = this.#operator?.missing ?? this.#witnessFaults?.missing;
+    if (missing) return missing;
     const behind = this.#watches.findIndex(({ check }) => !check.isComplete);
     return behind < 0 ? "" : `watcher ${behind} to get everything`;
   }
@@ -349,6 +366,7 @@ export class Simulation {
       faults: new Map([
         ...this.#faults.counts,
         ...((this.#autoFaults ?? this.#lostTails)?.counts ?? []),
+        ...(this.#witnessFaults?.counts ?? []),
         ["read error", this.#readFaults],
       ]),
     };

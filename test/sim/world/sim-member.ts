@@ -147,6 +147,10 @@ export class SimMember implements Station {
     this.auto = new SimAutoHost({ member: this, network, hooks, logger, random: this.#random });
   }
 
+  get witness(): SimWitness | undefined {
+    return this.#options.witness;
+  }
+
   get disk(): FaultDisk {
     return this.#disk;
   }
@@ -380,7 +384,7 @@ export class SimMember implements Station {
       initialCluster: async () => this.initialCluster,
       initialClusterToken: "sim",
       forceNewCluster: this.forcesNewCluster,
-      witnessStore: this.#options.witness?.storeOf(this),
+      witnessStore: this.witness?.storeOf(this),
       bootstrapTimeoutMs: 1000,
       finder: {
         cluster: (urls) => this.#findCluster(urls),
