@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- tla`: validates traces of simulated clusters against etcd's TLA+ specification
- * of Raft. Needs Java, Go and Maven.
+ * of Raft, and checks the model of the witness. Needs Java, Go and Maven.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,6 +14,7 @@ import { countKinds, type TraceEvent } from "../../sim/trace/trace-event.ts";
 import { TracedRun, type TracedRunOptions } from "../../sim/trace/traced-run.ts";
 import { type DetectableBug, detectableBugs, undetectableBugs } from "./injected-bugs.ts";
 import { TraceChecker, type Verdict } from "./trace-checker.ts";
+import { checkWitnessModel } from "./witness/check-model.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -22,6 +23,7 @@ const { values: options } = parseArgs({
     jobs: { type: "string", default: "1" },
     auto: { type: "boolean", default: false },
     bugs: { type: "boolean", default: true },
+    witness: { type: "boolean", default: true },
     keep: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -34,6 +36,7 @@ if (options.help) {
   --jobs N        number of parallel TLC processes (1); each uses up to 1 GB
   --auto          use automatic membership, with disk loss, address changes, joins and leaves
   --no-bugs       skip the traces with injected bugs
+  --no-witness    skip the model of the witness (to check only that: --traces 0 --no-bugs)
   --keep          keep the trace directory`);
   process.exit(0);
 }
@@ -67,6 +70,7 @@ if (traces > 0) {
 }
 if (options.bugs) for (const bug of bugs) await checkBug(bug);
 console.log(`${rejected} injected bugs were rejected; ${seconds()} s`);
+if (options.witness) await checkWitnessModel(report, join(dir, "witness"));
 report.finish();
 
 async function checkSeeds(checker: TraceChecker): Promise<void> {
@@ -144,7 +148,7 @@ function describe(
   writeFileSync(file, events.map((event) => `${JSON.stringify({ tag: "trace", event })}\n`).join(""));
   return `${verdict.reason}
 line ${verdict.line} of ${file}: ${JSON.stringify(events[verdict.line - 1])}
-reproduce: npm run suite -- tla${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
+reproduce: npm run suite -- tla${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs --no-witness`;
 }
 
 function sorted(counts: ReadonlyMap<string, number>): [string, number][] {
