@@ -179,6 +179,26 @@ shared-log: ''
 # File that contains the password for --shared-log. It is read again for each new connection. (etclite only)
 shared-log-password-file: ''
 
+# Third vote of a two-member cluster: a key in another etcd, as http(s)://HOST:PORT[,HOST:PORT]/KEY, or
+# s3://BUCKET/KEY. (etclite only)
+witness: ''
+
+# CA bundle used to verify the certificate of an https --witness. Default: the public CAs. (etclite only)
+witness-cacert: ''
+
+# Client certificate file for an https --witness. (etclite only)
+witness-cert: ''
+
+# Private key file for --witness-cert. (etclite only)
+witness-key: ''
+
+# User name for an etcd --witness. (etclite only)
+witness-user: ''
+
+# File that contains the password of --witness-user. Like the TLS files, it is read again for each connection.
+# (etclite only)
+witness-password-file: ''
+
 # Client URLs of this member to advertise to clients. Required if --listen-client-urls is set.
 advertise-client-urls: 'http://localhost:2379'
 

@@ -15,6 +15,21 @@ groups:
         expr: etclite_split_brain == 1
         labels: { severity: critical }
         annotations: { summary: "Split brain: {{ $labels.instance }} and one of its peers serve separate clusters. See docs/operations/clustering.md." }
+      - alert: WitnessSolo
+        expr: etclite_witness_solo == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} leads without its peer, so new writes have one copy. See docs/operations/witness.md." }
+      - alert: WitnessUnreachable
+        expr: etclite_witness_reachable == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} cannot use its witness {{ $labels.store }}. A failure of its peer would stop the cluster." }
+      - alert: WitnessCannotTakeOver
+        expr: etclite_witness_can_take_over == 0 and on (instance) etclite_witness_reachable == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} could not take over from its peer. `etclite ctl witness status` shows why." }
       - alert: BackendCorrupt
         expr: etclite_backend_corrupt == 1
         labels: { severity: critical }

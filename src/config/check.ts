@@ -19,6 +19,7 @@ import {
 import { formatMebibytes, memoryLimitBytesMin } from "./memory-budget.ts";
 import { toSafe } from "./parse-value.ts";
 import { parseSharedLogUrl } from "./shared-log-url.ts";
+import { parseWitnessUrl } from "./witness-url.ts";
 
 const electionTimeoutMsMax = 50_000;
 const recommendedRequestBytes = 10 * 1024 * 1024;
@@ -43,6 +44,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
     notices.push({ level: "warn", message, ...(fields && { fields }) });
   checkUrls(settings);
   checkSharedLog(settings);
+  checkWitness(settings);
   checkBootstrapSources(settings);
   checkTimes(settings);
   if (settings.advertiseClientUrls.length === 0) {
@@ -113,12 +115,35 @@ function checkSharedLog(settings: Settings): void {
     ["discoverySrv", settings.discoverySrv !== "", joins],
     ["discoverySrvName", settings.discoverySrvName !== "", joins],
     ["forceNewCluster", settings.forceNewCluster, "a single member can already serve without the others"],
+    ["witness", settings.witness !== "", "a single member can already serve without the others"],
     ["walDir", settings.walDir !== "", "the member has no WAL"],
   ];
   for (const [field, isSet, why] of conflicts) {
     if (!isSet) continue;
     const flag = `--${options[field].flag}${field === "initialClusterState" ? " auto" : ""}`;
     throw configError(`${flag} cannot be combined with --shared-log: ${why}`, field);
+  }
+}
+
+function checkWitness(settings: Settings): void {
+  const { witness } = settings;
+  try {
+    if (witness !== "") parseWitnessUrl(witness);
+  } catch (cause) {
+    throw new ConfigError(`--witness: ${(cause as Error).message}`, { settings: ["witness"] });
+  }
+  const needs: readonly (readonly [FieldName, boolean, string])[] = [
+    ["witnessCacert", witness.startsWith("https:"), "an https:// URL in --witness; S3 uses AWS_CA_BUNDLE"],
+    ["witnessCert", witness.startsWith("https:"), "an https:// URL in --witness"],
+    ["witnessCert", settings.witnessKey !== "", "--witness-key"],
+    ["witnessKey", settings.witnessCert !== "", "--witness-cert"],
+    ["witnessUser", witness.startsWith("http"), "the URL of an etcd in --witness"],
+    ["witnessUser", settings.witnessPasswordFile !== "", "--witness-password-file"],
+    ["witnessPasswordFile", settings.witnessUser !== "", "--witness-user"],
+  ];
+  for (const [field, isMet, what] of needs) {
+    if (settings[field] !== "" && !isMet)
+      throw new ConfigError(`--${options[field].flag} needs ${what}`, { settings: [field] });
   }
 }
 

@@ -36,6 +36,7 @@ const listSample = (text: string, value: readonly string[]): Sample => ({
 /** Samples for settings that accept only specific values. */
 const special: Partial<Record<FieldName, Sample>> = {
   sharedLog: same("postgres://etcd@a,b:5433/etcd?schema=one"),
+  witness: same("https://a:2379,[::1]:2379/witness/one"),
   heartbeatIntervalMs: number(150),
   electionTimeoutMs: number(1_500),
   raftReadTimeoutMs: { text: "6s", yaml: "6000000000", plain: 6_000, value: 6_000 },
@@ -63,6 +64,11 @@ const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   rootPasswordFile: { enableAuthorization: true },
   sharedLogPasswordFile: { sharedLog: "postgres://db/etcd" },
   backupOnEmpty: { backupTo: "backups" },
+  witnessCacert: { witness: "https://a:1/w" },
+  witnessCert: { witness: "https://a:1/w", witnessKey: "k" },
+  witnessKey: { witness: "https://a:1/w", witnessCert: "c" },
+  witnessUser: { witness: "http://a:1/w", witnessPasswordFile: "p" },
+  witnessPasswordFile: { witness: "http://a:1/w", witnessUser: "u" },
   initialCluster: {},
 };
 

@@ -14,9 +14,11 @@ import { nodeDisk } from "../lib/runtime/disk.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { systemMemory } from "../lib/runtime/system-memory.ts";
+import type { ReplicatedLog } from "../replication/log.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
+import type { WitnessStore } from "../replication/raft/witness/store.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
 import { type DataDir, openData } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
@@ -46,6 +48,7 @@ import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 import { etcliteVersion } from "./version.ts";
+import { openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
 
 /** Grace period for in-flight calls during shutdown. */
 const shutdownGraceMs = 500;
@@ -66,6 +69,8 @@ export interface MemberOptions {
   readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
+  /** Replaces `--witness` in a local cluster. */
+  readonly witnessStore?: WitnessStore | undefined;
   /** Set only for a member of a local cluster with fault injection. See cluster/DESIGN.md. */
   readonly faults?: FaultHooks | undefined;
 }
@@ -198,9 +203,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
 
   const clientUrls = config.advertiseClientUrls.map(({ href }) => href);
   const options = serverOptions(startup, clientUrls, peerPort, backups);
-  const createServer = startup.shared?.createServer ?? createRaftServer;
-  const server = await createServer({ ...options, authentication, audit: audit?.log });
-  shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
+  const server = await openServer(startup, { ...options, authentication, audit: audit?.log });
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   if (startup.restored) audit?.log.restored(startup.restored.details);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
@@ -245,6 +248,21 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     abort: () => shutdown.run(0),
   };
 }
+
+/** Creates the server and the store of its witness, and registers their stop steps. */
+async function openServer(startup: Startup, options: RaftServerOptions): Promise<RunningMember["server"]> {
+  const { config, metrics, shutdown } = startup;
+  const witness = config.witness === "" ? undefined : await openWitnessStore(config);
+  shutdown.defer(() => witness?.close());
+  const witnessStore = witness ?? startup.witnessStore;
+  const server = await (startup.shared?.createServer ?? createRaftServer)({ ...options, witnessStore });
+  shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
+  if (witnessStore) registerWitnessMetrics(metrics, witnessOf(server)!);
+  return server;
+}
+
+/** Undefined on a shared log. */
+export const witnessOf = ({ log }: { readonly log: ReplicatedLog }) => log.witness;
 
 /** Undefined for a server that never has peers. The peer transport is loaded only if it is needed. */
 async function createPeerPort(

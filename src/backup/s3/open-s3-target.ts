@@ -30,7 +30,8 @@ export async function openS3Target(url: string): Promise<S3Target> {
   });
 }
 
-async function createClient(secrets: Secrets): Promise<S3Client> {
+/** Adds the credentials to `secrets`. The client remains usable after `destroy`, which closes its connections. */
+export async function createClient(secrets: Secrets, more: S3ClientConfig = {}): Promise<S3Client> {
   const { AWS_CA_BUNDLE, REQUESTS_CA_BUNDLE, AWS_REGION, AWS_DEFAULT_REGION } = process.env;
   const profile: Profile = (await parseKnownFiles({ ignoreCache: true }))[getProfileName({})] ?? {};
   const bundlePath = AWS_CA_BUNDLE || profile["ca_bundle"] || REQUESTS_CA_BUNDLE || undefined;
@@ -54,6 +55,7 @@ async function createClient(secrets: Secrets): Promise<S3Client> {
     responseChecksumValidation: "WHEN_REQUIRED",
     // With a custom agent the SDK would send the header without waiting for the response, and some proxies reject it.
     expectContinueHeader: false,
+    ...more,
   });
   usePayloadDigests(client);
   credentials.retryAfterRotation(client);

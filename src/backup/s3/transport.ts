@@ -68,6 +68,12 @@ export class Transport {
     return this.#handler("forward", () => tlsAgentFor(proxy, secureContext)).handle(forwarded, options);
   }
 
+  /** Closes all connections. The next request opens a new one. */
+  destroy(): void {
+    for (const handler of this.#handlers.values()) handler.destroy();
+    this.#handlers.clear();
+  }
+
   #handler(route: "direct" | "forward" | "tunnel", createHttpsAgent: () => https.Agent): NodeHttpHandler {
     let handler = this.#handlers.get(route);
     if (handler === undefined) {

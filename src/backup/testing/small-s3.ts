@@ -160,6 +160,11 @@ export class SmallS3 {
     if (headers["if-none-match"] === "*" && this.objects.has(key)) {
       return errorResponse(412, "PreconditionFailed");
     }
+    if (headers["if-match"] !== undefined) {
+      const current = this.objects.get(key);
+      if (current === undefined) return errorResponse(404, "NoSuchKey");
+      if (etagOf(current.bytes) !== headers["if-match"]) return errorResponse(412, "PreconditionFailed");
+    }
     this.objects.set(key, object);
     return { status: 200, headers: { etag: etagOf(object.bytes) }, body: "<R/>" };
   }

@@ -57,7 +57,11 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
   }
 }
 
-function banner(cluster: EtcdCluster, { dataDir, seed }: EtcdClusterOptions, controlUrl: string): string {
+function banner(
+  cluster: EtcdCluster,
+  { dataDir, seed, witness }: EtcdClusterOptions,
+  controlUrl: string,
+): string {
   const { endpoints } = cluster;
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
   const storage =
@@ -67,7 +71,7 @@ function banner(cluster: EtcdCluster, { dataDir, seed }: EtcdClusterOptions, con
       ? ` The cluster already has data, so ${seed} was not written.`
       : "";
   const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
-  return `etclite is running with ${members}. ${storage}.${skipped}
+  return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.${skipped}
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 Console:  ${endpoints[0]}/console

@@ -25,6 +25,12 @@ const ownFlags: readonly Flag[] = [
     usage: `number of cluster members (at most ${localMembersMax})`,
   },
   {
+    name: "witness",
+    kind: "bool",
+    default: false,
+    usage: "with --members 2, add a witness in memory, so that either member can fail",
+  },
+  {
     name: "port",
     kind: "int",
     default: 0n,
@@ -108,6 +114,7 @@ export function clusterOptions(
   return {
     ...settings,
     members: Number(flags.int("members")),
+    witness: flags.bool("witness"),
     port: flags.isGiven("port") ? Number(flags.int("port")) : undefined,
     dataDir: flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined,
     tls: flags.bool("tls"),

@@ -48,6 +48,37 @@ export const clusteringOptions = {
     isExtension: true,
     help: "File that contains the password for --shared-log. It is read again for each new connection.",
   }),
+  /** Empty if there is none. Parsed by `parseWitnessUrl`. */
+  witness: text("witness", {
+    default: "",
+    isExtension: true,
+    help: "Third vote of a two-member cluster: a key in another etcd, as http(s)://HOST:PORT[,HOST:PORT]/KEY, or s3://BUCKET/KEY.",
+  }),
+  witnessCacert: text("witness-cacert", {
+    default: "",
+    isExtension: true,
+    help: "CA bundle used to verify the certificate of an https --witness. Default: the public CAs.",
+  }),
+  witnessCert: text("witness-cert", {
+    default: "",
+    isExtension: true,
+    help: "Client certificate file for an https --witness.",
+  }),
+  witnessKey: text("witness-key", {
+    default: "",
+    isExtension: true,
+    help: "Private key file for --witness-cert.",
+  }),
+  witnessUser: text("witness-user", {
+    default: "",
+    isExtension: true,
+    help: "User name for an etcd --witness.",
+  }),
+  witnessPasswordFile: text("witness-password-file", {
+    default: "",
+    isExtension: true,
+    help: "File that contains the password of --witness-user. Like the TLS files, it is read again for each connection.",
+  }),
   advertiseClientUrls: urls("advertise-client-urls", {
     default: "http://localhost:2379",
     help: "Client URLs of this member to advertise to clients. Required if --listen-client-urls is set.",

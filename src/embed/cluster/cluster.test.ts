@@ -231,3 +231,19 @@ describe("the options of a cluster", { timeout: 120_000 }, () => {
       await assert.rejects(start(options), { name: "ConfigError", message });
   });
 });
+
+describe("a local pair with a witness", () => {
+  it("serves while either member is killed or partitioned", { timeout: 120_000 }, async () => {
+    await assert.rejects(start({ witness: true }), /members is 3, but must be 2 with witness/);
+    await withCluster({ members: 2, witness: true }, async (cluster) => {
+      for (const fault of ["kill", "partition"] as const) {
+        await write(cluster.endpoints[0]!, fault);
+        const victim = await cluster[fault]("leader");
+        const survivor = await cluster.leader();
+        assert.notEqual(survivor, victim);
+        assert.equal(await read(endpointOf(cluster, survivor)), fault);
+        await cluster.restore();
+      }
+    });
+  });
+});

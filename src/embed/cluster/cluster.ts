@@ -19,6 +19,7 @@ import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
 import { callbackLogger } from "../callback-logger.ts";
 import { layOut } from "./layout.ts";
 import type { LocalMember } from "./local-member.ts";
+import { MemoryWitness } from "./memory-witness.ts";
 import { type ClusterUser, checkOptions, type EtcdClusterOptions, type MemberStatus } from "./options.ts";
 
 const pollIntervalMs = 10;
@@ -174,7 +175,7 @@ export class EtcdCluster implements AsyncDisposable {
       const leader = this.#leader();
       const follows = (member: LocalMember) =>
         member.hasStarted && member.running!.server.hasLeader && termOf(member) === termOf(leader!);
-      return leader !== undefined && this.#connected().every(follows);
+      return leader !== undefined && this.#connected().every(follows) && this.#canFailOver();
     });
   }
 
@@ -213,6 +214,7 @@ export class EtcdCluster implements AsyncDisposable {
       hasPeers: configs.length > 1,
       hasFaults,
       controlUrl: command?.controlUrl,
+      witness: options.witness ? new MemoryWitness() : undefined,
     };
     for (const config of configs) {
       const onExit = (failure: Error | undefined) => {
@@ -248,6 +250,7 @@ export class EtcdCluster implements AsyncDisposable {
       if (this.#users.length > 0) await writeUsers(server, this.#users);
       await Promise.all(running.map((member) => catchUp(member.server)));
     }
+    await this.#waitWithQuorum(() => this.#canFailOver());
     for (const member of this.#members) await member.admitClients();
   }
 
@@ -305,7 +308,14 @@ export class EtcdCluster implements AsyncDisposable {
 
   #hasQuorum(): boolean {
     const members = this.#members.filter(({ status }) => status.state !== "removed");
-    return this.#connected().length >= quorumOf(members.length);
+    const witnesses = members.some(({ witness }) => witness?.witnessId) ? 1 : 0;
+    return this.#connected().length + witnesses >= quorumOf(members.length + witnesses);
+  }
+
+  /** False while two connected members with a witness would not yet survive the failure of either. */
+  #canFailOver(): boolean {
+    const views = this.#connected().map(({ witness }) => witness);
+    return views.length !== 2 || views.every((view) => !view?.location || (view.canTakeOver && !view.isSolo));
   }
 
   /** A member that was just restored can still consider itself the leader, so the highest term decides. */

@@ -4,8 +4,10 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import { MemoryVolume } from "../../server/datadir/memory-volume.ts";
-import { type FaultHooks, type RunningMember, startMember } from "../member.ts";
+import { type FaultHooks, type RunningMember, startMember, witnessOf } from "../member.ts";
+import type { MemoryWitness } from "./memory-witness.ts";
 import type { MemberStatus } from "./options.ts";
 import { Relay } from "./relay.ts";
 
@@ -16,6 +18,7 @@ export interface LocalMemberOptions {
   readonly hasPeers: boolean;
   readonly hasFaults: boolean;
   readonly controlUrl: string | undefined;
+  readonly witness: MemoryWitness | undefined;
   /** Called when the member has failed or was removed. The cluster must then call `kill`. */
   readonly onExit: (failure: Error | undefined) => void;
 }
@@ -67,6 +70,11 @@ export class LocalMember {
     return this.#running;
   }
 
+  /** Undefined while the member is killed. */
+  get witness(): WitnessStatus | undefined {
+    return this.#running && witnessOf(this.#running.server)?.status;
+  }
+
   /** Whether the member has joined the cluster since its latest start. */
   get hasStarted(): boolean {
     return this.#hasStarted;
@@ -103,14 +111,20 @@ export class LocalMember {
 
   /** Starts the server, and resolves when its listeners are open. Clients can connect after `admitClients`. */
   async start(signal: AbortSignal): Promise<void> {
-    const { config, logger, hasPeers: peers, onExit } = this.#options;
+    const { config, logger, hasPeers: peers, witness, onExit } = this.#options;
+    const witnessStore = witness?.storeFor(() => this.isConnected);
     this.#state = "running";
-    const running = await startMember({ config, logger, peers, signal, faults: this.#hooks }).catch(
-      (error) => {
-        this.#state = "killed";
-        throw error;
-      },
-    );
+    const running = await startMember({
+      config,
+      logger,
+      peers,
+      signal,
+      witnessStore,
+      faults: this.#hooks,
+    }).catch((error) => {
+      this.#state = "killed";
+      throw error;
+    });
     this.#running = running;
     const isCurrent = () => this.#running === running;
     const onStarted = () => {

@@ -18,9 +18,11 @@ export interface ClusterUser {
 }
 
 /** The options below, and server settings that apply to every member, such as `quotaBackendBytes`. */
-export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "logLevel"> {
+export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "logLevel" | "witness"> {
   /** 1 to 6. The members are named m1, m2 and so on. Default: 3. */
   readonly members?: number | undefined;
+  /** Gives two members a witness in memory, so that either can fail. A partitioned member cannot reach it. */
+  readonly witness?: boolean | undefined;
   /** The client port of m1. The other members use the following ports. Default, or if 0: free ports. */
   readonly port?: number | undefined;
   /** Receives one subdirectory per member. Default: the data is kept in memory until the cluster is closed. */
@@ -86,6 +88,7 @@ const reserved: readonly (readonly [flags: RegExp, reason: (spell: Spelling) => 
     (spell) => `the members and their peer URLs follow from ${spell("members")}`,
   ],
   [/^shared-log/, () => "its members replicate with Raft; run `etclite --shared-log URL` once per member"],
+  [/^witness-/, (spell) => `${spell("witness")} keeps the witness in memory`],
   [/^storage-backend$/, (spell) => `the data is kept in memory unless ${spell("dataDir")} is set`],
   [/^(enable-authorization|root-password-file)$/, (spell) => `enable authentication with ${spell("users")}`],
   [/^(log-outputs|enable-log-rotation|log-rotation)/, () => "its members share one log output"],
@@ -110,7 +113,7 @@ export function spellingOf({ command }: EtcdClusterOptions): Spelling {
  * @internal
  */
 export function checkOptions(options: EtcdClusterOptions): SettingsInput {
-  const { members = 3, port = 0, tls = false, users = [], ...rest } = options;
+  const { members = 3, port = 0, tls = false, witness = false, users = [], ...rest } = options;
   const { dataDir, seed, onLog, logLevel, onFatal, signal, command, ...settings } = rest;
   const spell = spellingOf(options);
   const invalid = (option: string, value: unknown, expected: string) =>
@@ -121,6 +124,8 @@ export function checkOptions(options: EtcdClusterOptions): SettingsInput {
     throw invalid("members", members, `between 1 and ${localMembersMax}`);
   if (!isBetween(port, 0, 65_536 - members)) throw invalid("port", port, `between 0 and ${65_536 - members}`);
   if (typeof tls !== "boolean") throw invalid("tls", tls, "true or false");
+  if (typeof witness !== "boolean") throw invalid("witness", witness, "true or false");
+  if (witness && members !== 2) throw invalid("members", members, `2 with ${spell("witness")}`);
   if (dataDir !== undefined && (typeof dataDir !== "string" || dataDir === ""))
     throw invalid("dataDir", dataDir, "the path of a directory");
   checkUsers(users, spell("users"));

@@ -23,6 +23,12 @@ const elsewhere: Readonly<Record<string, string>> = {
   "discovery-srv-name": "src/embed/dns-discovery.test.ts",
   "shared-log": "the suite postgres",
   "shared-log-password-file": "the suite postgres",
+  witness: "the suite witness",
+  "witness-cacert": "the suite witness",
+  "witness-cert": "the suite witness",
+  "witness-key": "the suite witness",
+  "witness-user": "the suite witness",
+  "witness-password-file": "the suite witness",
   "discovery-fallback": "only its default value is accepted",
 };
 

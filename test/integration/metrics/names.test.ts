@@ -9,8 +9,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { PeerMetrics } from "../../../src/api/peer/peer-metrics.ts";
+import { registerWitnessMetrics } from "../../../src/embed/witness/witness.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
+import type { WitnessStatus } from "../../../src/replication/raft/witness/store.ts";
 import { createSharedLogMetrics } from "../../../src/replication/shared/metrics.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
@@ -118,6 +120,7 @@ describe("/metrics", () => {
   it("exposes every series that deploy/monitoring uses", () => {
     const shared = new Metrics();
     createSharedLogMetrics(shared, "store").leader.snapshot = { publishedMs: 0, bytesAfter: 0 };
+    registerWitnessMetrics(shared, { status: { location: "store" } as WitnessStatus });
     const families = familiesOf(text + shared.expose());
     for (const file of ["dashboard.json", "alerts.yml"]) {
       const used = [

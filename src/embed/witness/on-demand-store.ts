@@ -1,0 +1,58 @@
+/**
+ * Connects to a witness only while it is used. An idle connection costs more in TCP keepalives than the hourly handshake, and a
+ * NAT router may have dropped it by the time of a failover.
+ */
+import { aborted } from "../../lib/aborted.ts";
+import { messageOf } from "../../lib/caught.ts";
+import type { WitnessStore } from "../../replication/raft/witness/store.ts";
+
+export interface WitnessConnection extends Omit<WitnessStore, "displayName"> {
+  close(): void;
+}
+
+export type Connect = (signal: AbortSignal) => Promise<WitnessConnection>;
+
+/** Long enough for the read and the write of one election to share a connection. */
+const idleMs = 3_000;
+
+/** Calls must not overlap. */
+export class OnDemandStore implements WitnessStore {
+  readonly displayName: string;
+  readonly #connect: Connect;
+  #connection: WitnessConnection | undefined;
+  #idleTimer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(displayName: string, connect: Connect) {
+    this.displayName = displayName;
+    this.#connect = connect;
+  }
+
+  read: WitnessStore["read"] = (signal) => this.#use(signal, (store) => store.read(signal));
+  swap: WitnessStore["swap"] = (version, value, signal) =>
+    this.#use(signal, (store) => store.swap(version, value, signal));
+  delete: WitnessStore["delete"] = (signal) => this.#use(signal, (store) => store.delete(signal));
+
+  async #use<T>(signal: AbortSignal, call: (connection: WitnessConnection) => Promise<T>): Promise<T> {
+    clearTimeout(this.#idleTimer);
+    try {
+      this.#connection ??= await this.#connect(signal);
+      // The AWS SDK ignores the signal while it fetches credentials.
+      const result = await Promise.race([
+        call(this.#connection),
+        aborted(signal).then(() => Promise.reject(signal.reason)),
+      ]);
+      this.#idleTimer = setTimeout(() => this.close(), idleMs);
+      return result;
+    } catch (error) {
+      this.close();
+      throw new Error(signal.aborted ? "no response in time" : messageOf(error));
+    }
+  }
+
+  /** The next call connects again. */
+  close(): void {
+    clearTimeout(this.#idleTimer);
+    this.#connection?.close();
+    this.#connection = undefined;
+  }
+}

@@ -1,0 +1,55 @@
+/** A witness in one S3 object. Unlike a backup, it never drops a condition that the server rejects. */
+import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand } from "@aws-sdk/client-s3";
+import { createClient } from "../../backup/s3/open-s3-target.ts";
+import { codeOf, reasonOf, Secrets, statusOf } from "../../backup/s3/s3-error.ts";
+import type { WitnessUrl } from "../../config/witness-url.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
+import type { Connect, WitnessConnection } from "./on-demand-store.ts";
+
+/** A record has less than 100 bytes. The limit keeps a mistyped key from downloading a large object. */
+const recordBytesMax = 1_024;
+
+/** @throws Error if the AWS settings are invalid. Sends no request. */
+export async function s3Connector({ hosts: [Bucket], key: Key }: WitnessUrl): Promise<Connect> {
+  const secrets = new Secrets();
+  // A retry of a write whose response was lost would report that the write had failed.
+  const client = await createClient(secrets, { maxAttempts: 1 });
+  const fail = (error: unknown): never => {
+    const hint =
+      statusOf(error) === 501 ? "; a witness needs a server with conditional writes (If-Match)" : "";
+    throw new Error(secrets.redact(reasonOf(error)) + hint);
+  };
+  const connection: WitnessConnection = {
+    async read(abortSignal) {
+      try {
+        const command = new GetObjectCommand({ Bucket, Key });
+        const { Body, ETag, ContentLength = 0 } = await client.send(command, { abortSignal });
+        if (ContentLength > recordBytesMax)
+          throw new Error("the object is not a witness's record: choose an unused key");
+        if (!ETag) throw new Error("the server sent no ETag, which conditional writes need");
+        return { value: await Body!.transformToString(), version: ETag };
+      } catch (error) {
+        return codeOf(error) === "NoSuchKey" ? undefined : fail(error);
+      }
+    },
+    swap(version, value, abortSignal) {
+      const condition = version === undefined ? { IfNoneMatch: "*" } : { IfMatch: version };
+      const command = new PutObjectCommand({ Bucket, Key, Body: encodeUtf8(value), ...condition });
+      return client.send(command, { abortSignal }).then(
+        () => true,
+        // Amazon S3 responds 409 to the loser of two concurrent writes.
+        (error) =>
+          statusOf(error) === 412 || statusOf(error) === 409 || codeOf(error) === "NoSuchKey"
+            ? false
+            : fail(error),
+      );
+    },
+    async delete(abortSignal) {
+      await client
+        .send(new DeleteObjectCommand({ Bucket, Key }), { abortSignal })
+        .catch((error) => codeOf(error) === "NoSuchKey" || fail(error));
+    },
+    close: () => client.destroy(),
+  };
+  return async () => connection;
+}

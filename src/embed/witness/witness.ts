@@ -1,0 +1,31 @@
+/** `--witness`: opens the store and exports the metrics. The clients are loaded only for a member that uses them. */
+import type { Config } from "../../config/config.ts";
+import { parseWitnessUrl } from "../../config/witness-url.ts";
+import type { Metrics } from "../../lib/metrics.ts";
+import type { WitnessControl } from "../../replication/raft/witness/store.ts";
+import { OnDemandStore } from "./on-demand-store.ts";
+
+/** Sends no request. Rejects if a file or the AWS settings are invalid. */
+export async function openWitnessStore(config: Config): Promise<OnDemandStore> {
+  const url = parseWitnessUrl(config.witness);
+  const connect = url.isS3
+    ? await (await import("./s3-store.ts")).s3Connector(url)
+    : await (await import("./etcd-store.ts")).etcdConnector(config, url);
+  return new OnDemandStore(config.witness, connect);
+}
+
+export function registerWitnessMetrics(metrics: Metrics, witness: Pick<WitnessControl, "status">): void {
+  const gauge = (name: string, help: string, field: "isSolo" | "isReachable" | "canTakeOver") =>
+    metrics.collected("gauge", `etclite_witness_${name}`, help, () => {
+      // There is no location after `witness remove`.
+      const { location: store, [field]: value } = witness.status;
+      return store === undefined ? [] : [[{ store }, Number(value)]];
+    });
+  gauge("reachable", "Whether this member's latest request to the witness succeeded.", "isReachable");
+  gauge("solo", "Whether this member leads without its peer, so that new writes have one copy.", "isSolo");
+  gauge(
+    "can_take_over",
+    "Whether the witness would elect this member if its peer failed now.",
+    "canTakeOver",
+  );
+}
