@@ -179,6 +179,10 @@ export function sharedLogOf({ metrics }: MemberState): SharedLogState | undefine
   return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
 }
 
+/** Returns the sample `etclite_witness_NAME` of a member; undefined if it has no witness or has not responded. */
+export const witnessSample = ({ metrics }: MemberState, name: "reachable" | "solo" | "can_take_over") =>
+  [...samplesIn(metrics)].find((sample) => sample.name === `etclite_witness_${name}`);
+
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isHealthy(state: MemberState): boolean | undefined {
   if (problemsOf(state).length > 0) return false;

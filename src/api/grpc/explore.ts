@@ -262,6 +262,44 @@ export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
 };
 
 /** Creates the InvalidArgument error of the Explore service. */
+/** Explore.WitnessStatus: makes both members of a pair read their witness. It needs no leader. */
+export const witnessStatusMethod: RpcMethod = {
+  path: "/etclitepb.Explore/WitnessStatus",
+  access: "root",
+  learnerServes: "all",
+  handler: (server) =>
+    unaryMessages("WitnessStatusRequest", "WitnessStatusResponse", async () => ({
+      members: ((await server.log.witness?.inspect()) ?? []).map((view) => ({
+        memberId: view.memberId,
+        name: view.name,
+        witnessId: view.witnessId ?? "",
+        location: view.location ?? "",
+        reachable: view.isReachable,
+        record: JSON.stringify(view.record) ?? "",
+        solo: view.isSolo,
+        canTakeOver: view.canTakeOver,
+        problem: view.problem ?? "",
+      })),
+    })),
+};
+
+/** Explore.RemoveWitness: returns a pair to needing both members. */
+export const removeWitnessMethod: RpcMethod = {
+  path: "/etclitepb.Explore/RemoveWitness",
+  access: "root",
+  learnerServes: "none",
+  handler: (server) =>
+    unaryMessages(
+      "RemoveWitnessRequest",
+      "RemoveWitnessResponse",
+      audited(server, async () => {
+        if (server.log.witness === undefined) throw invalid("the cluster has no witness");
+        await server.log.witness.remove();
+        return {};
+      }),
+    ),
+};
+
 function invalid(message: string): EtcdError {
   return new EtcdError(GrpcCode.invalidArgument, `etclite: ${message}`);
 }

@@ -31,7 +31,7 @@ import type { StateMachine } from "../../state/state-machine.ts";
 export interface ClusterSource {
   readonly store: MvccStore;
   readonly cluster: Cluster;
-  readonly log: Pick<ReplicatedLog, "term" | "leader" | "leaderAgeMs" | "reconfiguration">;
+  readonly log: Pick<ReplicatedLog, "term" | "leader" | "leaderAgeMs" | "reconfiguration" | "witness">;
 }
 
 export interface RpcServer extends ClusterSource {

@@ -37,9 +37,11 @@ import {
   findKeysMethod,
   listLevelMethod,
   listRecoveryPointsMethod,
+  removeWitnessMethod,
   revisionAtMethod,
   timesOfMethod,
   transferLeadershipMethod,
+  witnessStatusMethod,
 } from "./explore.ts";
 import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
 import { healthCheckMethod } from "./health/check.ts";
@@ -135,6 +137,8 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   listRecoveryPointsMethod,
   defragmentMemberMethod,
   transferLeadershipMethod,
+  witnessStatusMethod,
+  removeWitnessMethod,
   healthCheckMethod,
   healthListMethod,
   healthWatchMethod,

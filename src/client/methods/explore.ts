@@ -2,9 +2,7 @@
 import { Explore } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
-export const { auditLines, backupState, revisionAt, timesOf } = clientMethods(Explore, [
-  "auditLines",
-  "backupState",
-  "revisionAt",
-  "timesOf",
-]);
+export const { auditLines, backupState, removeWitness, revisionAt, timesOf, witnessStatus } = clientMethods(
+  Explore,
+  ["auditLines", "backupState", "revisionAt", "timesOf", "witnessStatus"],
+);

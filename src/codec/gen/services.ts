@@ -93,6 +93,8 @@ export const Explore = {
     ListRecoveryPoints: ["unary", "ListRecoveryPointsRequest", "ListRecoveryPointsResponse"],
     DefragmentMember: ["unary", "DefragmentMemberRequest", "DefragmentMemberResponse"],
     TransferLeadership: ["unary", "TransferLeadershipRequest", "TransferLeadershipResponse"],
+    WitnessStatus: ["unary", "WitnessStatusRequest", "WitnessStatusResponse"],
+    RemoveWitness: ["unary", "RemoveWitnessRequest", "RemoveWitnessResponse"],
   },
 } as const;
 

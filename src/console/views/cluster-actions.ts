@@ -3,7 +3,7 @@ import { memberAdd, memberPromote, memberRemove } from "../../client/methods/clu
 import type { Member } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
-import { type ClusterState, cluster, type MemberState } from "../cluster.ts";
+import { type ClusterState, cluster, type MemberState, witnessSample } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
 import { explore } from "../explore.ts";
 import { commandBlock, download } from "../files.ts";
@@ -165,7 +165,10 @@ function moveLeader(member: Member): Promise<void> {
 
 /** Describes the cluster after its number of voters has changed by `change`. */
 function quorumAfter(change: number): string {
-  const voters = (cluster.state?.members ?? []).filter(({ member }) => !member.isLearner).length + change;
+  const members = cluster.state?.members ?? [];
+  if (change > 0 && members.some((member) => witnessSample(member, "can_take_over")?.value === 1))
+    return "The request fails until the witness is removed, because a pair with a witness cannot have a third voter.";
+  const voters = members.filter(({ member }) => !member.isLearner).length + change;
   const quorum = Math.floor(voters / 2) + 1;
   const tolerated = voters - quorum;
   const failures = tolerated === 0 ? "no failure" : tolerated === 1 ? "1 failure" : `${tolerated} failures`;

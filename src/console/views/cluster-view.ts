@@ -11,6 +11,7 @@ import {
   type MemberState,
   problemsOf,
   sharedLogOf,
+  witnessSample,
 } from "../cluster.ts";
 import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { type Fact, factList } from "../facts.ts";
@@ -82,6 +83,8 @@ function headline({ members, leader, alarms }: ClusterState): HTMLElement[] {
   const text = `${healthy} of ${all} members healthy`;
   if (alarms.length > 0) return [head("bad", text)];
   if (healthy < all) return [head("degraded", text), h("p", {}, spareText(members))];
+  const risk = witnessRisk(members);
+  if (risk !== undefined) return [head("degraded", text), h("p", {}, risk)];
   return [head("good", all === 1 ? "1 member, healthy" : text)];
 }
 
@@ -93,10 +96,45 @@ function spareText(members: readonly MemberState[]): string {
   if (cluster.sharedLog)
     return "One member is enough to serve all requests. A member that does not respond for five minutes is removed.";
   const voters = votersOf(members);
+  const risk = witnessRisk(members);
+  if (risk !== undefined) return risk;
   const spare = voters.filter(({ status }) => status !== undefined).length - quorumOf(voters);
   return spare > 0
     ? "The remaining members are serving all requests."
     : "The remaining members are serving all requests. One more failure would lose quorum and stop writes.";
+}
+
+const namesWith = (
+  members: readonly MemberState[],
+  ...[name, value]: [Parameters<typeof witnessSample>[1], number]
+): string =>
+  members
+    .filter((member) => witnessSample(member, name)?.value === value)
+    .map(nameOf)
+    .join(" and ");
+
+/** Explains why a pair with a witness would not survive a failure now. */
+function witnessRisk(members: readonly MemberState[]): string | undefined {
+  const [solo, unable] = [namesWith(members, "solo", 1), namesWith(members, "can_take_over", 0)];
+  if (solo)
+    return `${solo} is serving all requests alone, with the witness's vote. New writes may have only one copy.`;
+  return unable
+    ? `${unable} could not take over if the other member failed. "etclite ctl witness status" shows why.`
+    : undefined;
+}
+
+function witnessFacts(members: readonly MemberState[]): Fact[] {
+  const [sample] = members.flatMap((member) => witnessSample(member, "reachable") ?? []);
+  if (sample === undefined) return [];
+  const cutOff = namesWith(members, "reachable", 0);
+  return [
+    {
+      name: "Witness",
+      text: cutOff ? `unreachable from ${cutOff}` : "reachable",
+      more: sample.labels["store"] ?? "",
+      isBad: cutOff !== "",
+    },
+  ];
 }
 
 /** Without a leader no member is healthy, so report how many are reachable instead. */
@@ -111,7 +149,7 @@ function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
   const advice = cluster.sharedLog
     ? sharedLogAdvice(members)
     : responding < needed
-      ? `A quorum requires ${needed}. ${cluster.ownName} cannot reach ${missing.join(" and ")}.`
+      ? `A quorum requires ${needed}${witnessFacts(members).length > 0 ? ", or the witness's vote for a member that has every write" : ""}. ${cluster.ownName} cannot reach ${missing.join(" and ")}.`
       : "That is a quorum, so a leader should be elected soon.";
   return [h("h1", { class: "headline bad" }, text), h("p", {}, advice)];
 }
@@ -146,6 +184,7 @@ function clusterFacts({ members, leader, alarms }: ClusterState): Fact[] {
       ? { name: "Leader", text: leading.member.name || "not started", more: `for ${humanSeconds(seconds)}` }
       : { name: "Leader", text: "none", more: `for ${humanSeconds(seconds)}`, isBad: true },
     ...sharedLogFacts(),
+    ...witnessFacts(members),
     { name: versions.length > 1 ? "Versions" : "Version", text: versions.join(", ") || "–" },
     ...(fullest ? [quotaFact(...fullest)] : []),
     {

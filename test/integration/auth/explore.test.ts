@@ -53,7 +53,9 @@ describe("Explore service with authentication enabled", () => {
       server.call(Explore.method.defragmentMember, { memberID: 7n }, tokens[name]);
     const transfer = (name: string) =>
       server.call(Explore.method.transferLeadership, { targetID: 7n }, tokens[name]);
-    for (const send of [list, defragment, transfer]) {
+    const inspect = (name: string) => server.call(Explore.method.witnessStatus, {}, tokens[name]);
+    const remove = (name: string) => server.call(Explore.method.removeWitness, {}, tokens[name]);
+    for (const send of [list, defragment, transfer, inspect, remove]) {
       await assert.rejects(send("alice"), { message: errors.permissionDenied.text });
       await assert.rejects(send("nobody"), { message: errors.userEmpty.text });
     }

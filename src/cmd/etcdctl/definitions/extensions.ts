@@ -15,6 +15,24 @@ export const leaveCommand = (run: Runner): Command => ({
   run: run(async () => (await import("../commands/member-leave.ts")).leave),
 });
 
+const witnessCommand = (run: Runner): Command => ({
+  use: "witness <subcommand>",
+  short: "Manages the witness of a two-member cluster",
+  group,
+  commands: [
+    {
+      use: "status",
+      short: "Shows the witness's record, and fails unless either member could take over",
+      run: run(async () => (await import("../commands/witness.ts")).status),
+    },
+    {
+      use: "remove",
+      short: "Removes the witness from the cluster and deletes its record",
+      run: run(async () => (await import("../commands/witness.ts")).remove),
+    },
+  ],
+});
+
 export function extensionCommands(run: Runner): readonly Command[] {
   return [
     {
@@ -77,5 +95,6 @@ export function extensionCommands(run: Runner): readonly Command[] {
       ],
       run: run(async () => (await import("../commands/top.ts")).top),
     },
+    witnessCommand(run),
   ];
 }

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file etclitepb/explore.proto.
  */
 export const file_etclitepb_explore: GenFile = /*@__PURE__*/
-  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwiJAoRUmV2aXNpb25BdFJlcXVlc3QSDwoHdGltZV9tcxgBIAEoAyKDAQoSUmV2aXNpb25BdFJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIQCghyZXZpc2lvbhgCIAEoAxIXCg9sYXRlc3RfcmV2aXNpb24YAyABKAMSFAoMaXNfdW5jZXJ0YWluGAQgASgIIjkKDlRpbWVzT2ZSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAxIUCgxzZXJpYWxpemFibGUYAiABKAgiRwoMUmV2aXNpb25UaW1lEhAKCHJldmlzaW9uGAEgASgDEg8KB3RpbWVfbXMYAiABKAMSFAoMaXNfdW5jZXJ0YWluGAMgASgIImcKD1RpbWVzT2ZSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoFdGltZXMYAiADKAsyFy5ldGNsaXRlcGIuUmV2aXNpb25UaW1lIiYKEUF1ZGl0TGluZXNSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAyIjChJBdWRpdExpbmVzUmVzcG9uc2USDQoFbGluZXMYASADKAkiJAoTQ2x1c3RlclN0YXRlUmVxdWVzdBINCgVhbG9uZRgBIAEoCCLfAQoUQ2x1c3RlclN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhQKDGF1dGhfZW5hYmxlZBgCIAEoCBIOCgZsZWFkZXIYAyABKAQSEQoJbGVhZGVyX21zGAQgASgDEicKB21lbWJlcnMYBSADKAsyFi5ldGNsaXRlcGIuTWVtYmVyU3RhdGUSKQoGYWxhcm1zGAYgAygLMhkuZXRjZHNlcnZlcnBiLkFsYXJtTWVtYmVyEgwKBHVzZXIYByABKAkinAEKC01lbWJlclN0YXRlEiQKBm1lbWJlchgBIAEoCzIULmV0Y2RzZXJ2ZXJwYi5NZW1iZXISLAoGc3RhdHVzGAIgASgLMhwuZXRjZHNlcnZlcnBiLlN0YXR1c1Jlc3BvbnNlEg8KB3Byb2JsZW0YAyABKAkSDwoHbWV0cmljcxgEIAEoCRIXCg9ldGNsaXRlX3ZlcnNpb24YBSABKAkiZAoPRmluZEtleXNSZXF1ZXN0EgwKBHBhcnQYASABKAwSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBINCgVsaW1pdBgEIAEoAxIUCgxzZXJpYWxpemFibGUYBSABKAgibwoQRmluZEtleXNSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISDAoEa2V5cxgCIAMoDBIMCgRuZXh0GAMgASgMEhEKCWxvb2tlZF9hdBgEIAEoAyIUChJCYWNrdXBTdGF0ZVJlcXVlc3QigwEKE0JhY2t1cFN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhIKCmlzX3dyaXRpbmcYAiABKAgSEQoJbmV3ZXN0X21zGAMgASgDEhcKD3dhaXRpbmdfZW50cmllcxgEIAEoAyIbChlMaXN0UmVjb3ZlcnlQb2ludHNSZXF1ZXN0ImoKGkxpc3RSZWNvdmVyeVBvaW50c1Jlc3BvbnNlEg4KBnRhcmdldBgBIAEoCRIqCgd3aW5kb3dzGAIgAygLMhkuZXRjbGl0ZXBiLlJlY292ZXJ5V2luZG93EhAKCHByb2JsZW1zGAMgAygJIpUBCg5SZWNvdmVyeVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoCRIPCgdmcm9tX21zGAIgASgDEg0KBXRvX21zGAMgASgDEhUKDWZyb21fcmV2aXNpb24YBCABKAMSEwoLdG9fcmV2aXNpb24YBSABKAMSEQoJc25hcHNob3RzGAYgASgDEhIKCnNpemVfYnl0ZXMYByABKAMiKwoXRGVmcmFnbWVudE1lbWJlclJlcXVlc3QSEAoIbWVtYmVySUQYASABKAQiGgoYRGVmcmFnbWVudE1lbWJlclJlc3BvbnNlIi0KGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSEAoIdGFyZ2V0SUQYASABKAQiHAoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2UysAYKB0V4cGxvcmUSRgoJTGlzdExldmVsEhsuZXRjbGl0ZXBiLkxpc3RMZXZlbFJlcXVlc3QaHC5ldGNsaXRlcGIuTGlzdExldmVsUmVzcG9uc2USSQoKUmV2aXNpb25BdBIcLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVxdWVzdBodLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVzcG9uc2USQAoHVGltZXNPZhIZLmV0Y2xpdGVwYi5UaW1lc09mUmVxdWVzdBoaLmV0Y2xpdGVwYi5UaW1lc09mUmVzcG9uc2USSQoKQXVkaXRMaW5lcxIcLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVxdWVzdBodLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVzcG9uc2USTwoMQ2x1c3RlclN0YXRlEh4uZXRjbGl0ZXBiLkNsdXN0ZXJTdGF0ZVJlcXVlc3QaHy5ldGNsaXRlcGIuQ2x1c3RlclN0YXRlUmVzcG9uc2USQwoIRmluZEtleXMSGi5ldGNsaXRlcGIuRmluZEtleXNSZXF1ZXN0GhsuZXRjbGl0ZXBiLkZpbmRLZXlzUmVzcG9uc2USTAoLQmFja3VwU3RhdGUSHS5ldGNsaXRlcGIuQmFja3VwU3RhdGVSZXF1ZXN0Gh4uZXRjbGl0ZXBiLkJhY2t1cFN0YXRlUmVzcG9uc2USYQoSTGlzdFJlY292ZXJ5UG9pbnRzEiQuZXRjbGl0ZXBiLkxpc3RSZWNvdmVyeVBvaW50c1JlcXVlc3QaJS5ldGNsaXRlcGIuTGlzdFJlY292ZXJ5UG9pbnRzUmVzcG9uc2USWwoQRGVmcmFnbWVudE1lbWJlchIiLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVxdWVzdBojLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVzcG9uc2USYQoSVHJhbnNmZXJMZWFkZXJzaGlwEiQuZXRjbGl0ZXBiLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaJS5ldGNsaXRlcGIuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2ViBnByb3RvMw", [file_etcdserverpb_rpc]);
+  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwiJAoRUmV2aXNpb25BdFJlcXVlc3QSDwoHdGltZV9tcxgBIAEoAyKDAQoSUmV2aXNpb25BdFJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIQCghyZXZpc2lvbhgCIAEoAxIXCg9sYXRlc3RfcmV2aXNpb24YAyABKAMSFAoMaXNfdW5jZXJ0YWluGAQgASgIIjkKDlRpbWVzT2ZSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAxIUCgxzZXJpYWxpemFibGUYAiABKAgiRwoMUmV2aXNpb25UaW1lEhAKCHJldmlzaW9uGAEgASgDEg8KB3RpbWVfbXMYAiABKAMSFAoMaXNfdW5jZXJ0YWluGAMgASgIImcKD1RpbWVzT2ZSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoFdGltZXMYAiADKAsyFy5ldGNsaXRlcGIuUmV2aXNpb25UaW1lIiYKEUF1ZGl0TGluZXNSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAyIjChJBdWRpdExpbmVzUmVzcG9uc2USDQoFbGluZXMYASADKAkiJAoTQ2x1c3RlclN0YXRlUmVxdWVzdBINCgVhbG9uZRgBIAEoCCLfAQoUQ2x1c3RlclN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhQKDGF1dGhfZW5hYmxlZBgCIAEoCBIOCgZsZWFkZXIYAyABKAQSEQoJbGVhZGVyX21zGAQgASgDEicKB21lbWJlcnMYBSADKAsyFi5ldGNsaXRlcGIuTWVtYmVyU3RhdGUSKQoGYWxhcm1zGAYgAygLMhkuZXRjZHNlcnZlcnBiLkFsYXJtTWVtYmVyEgwKBHVzZXIYByABKAkinAEKC01lbWJlclN0YXRlEiQKBm1lbWJlchgBIAEoCzIULmV0Y2RzZXJ2ZXJwYi5NZW1iZXISLAoGc3RhdHVzGAIgASgLMhwuZXRjZHNlcnZlcnBiLlN0YXR1c1Jlc3BvbnNlEg8KB3Byb2JsZW0YAyABKAkSDwoHbWV0cmljcxgEIAEoCRIXCg9ldGNsaXRlX3ZlcnNpb24YBSABKAkiZAoPRmluZEtleXNSZXF1ZXN0EgwKBHBhcnQYASABKAwSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBINCgVsaW1pdBgEIAEoAxIUCgxzZXJpYWxpemFibGUYBSABKAgibwoQRmluZEtleXNSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISDAoEa2V5cxgCIAMoDBIMCgRuZXh0GAMgASgMEhEKCWxvb2tlZF9hdBgEIAEoAyIUChJCYWNrdXBTdGF0ZVJlcXVlc3QigwEKE0JhY2t1cFN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhIKCmlzX3dyaXRpbmcYAiABKAgSEQoJbmV3ZXN0X21zGAMgASgDEhcKD3dhaXRpbmdfZW50cmllcxgEIAEoAyIbChlMaXN0UmVjb3ZlcnlQb2ludHNSZXF1ZXN0ImoKGkxpc3RSZWNvdmVyeVBvaW50c1Jlc3BvbnNlEg4KBnRhcmdldBgBIAEoCRIqCgd3aW5kb3dzGAIgAygLMhkuZXRjbGl0ZXBiLlJlY292ZXJ5V2luZG93EhAKCHByb2JsZW1zGAMgAygJIpUBCg5SZWNvdmVyeVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoCRIPCgdmcm9tX21zGAIgASgDEg0KBXRvX21zGAMgASgDEhUKDWZyb21fcmV2aXNpb24YBCABKAMSEwoLdG9fcmV2aXNpb24YBSABKAMSEQoJc25hcHNob3RzGAYgASgDEhIKCnNpemVfYnl0ZXMYByABKAMiKwoXRGVmcmFnbWVudE1lbWJlclJlcXVlc3QSEAoIbWVtYmVySUQYASABKAQiGgoYRGVmcmFnbWVudE1lbWJlclJlc3BvbnNlIi0KGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSEAoIdGFyZ2V0SUQYASABKAQiHAoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2UiFgoUV2l0bmVzc1N0YXR1c1JlcXVlc3QiQAoVV2l0bmVzc1N0YXR1c1Jlc3BvbnNlEicKB21lbWJlcnMYASADKAsyFi5ldGNsaXRlcGIuV2l0bmVzc1ZpZXcirQEKC1dpdG5lc3NWaWV3EhEKCW1lbWJlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCndpdG5lc3NfaWQYAyABKAkSEAoIbG9jYXRpb24YBCABKAkSEQoJcmVhY2hhYmxlGAUgASgIEg4KBnJlY29yZBgGIAEoCRIMCgRzb2xvGAcgASgIEhUKDWNhbl90YWtlX292ZXIYCCABKAgSDwoHcHJvYmxlbRgJIAEoCSIWChRSZW1vdmVXaXRuZXNzUmVxdWVzdCIXChVSZW1vdmVXaXRuZXNzUmVzcG9uc2Uy2AcKB0V4cGxvcmUSRgoJTGlzdExldmVsEhsuZXRjbGl0ZXBiLkxpc3RMZXZlbFJlcXVlc3QaHC5ldGNsaXRlcGIuTGlzdExldmVsUmVzcG9uc2USSQoKUmV2aXNpb25BdBIcLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVxdWVzdBodLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVzcG9uc2USQAoHVGltZXNPZhIZLmV0Y2xpdGVwYi5UaW1lc09mUmVxdWVzdBoaLmV0Y2xpdGVwYi5UaW1lc09mUmVzcG9uc2USSQoKQXVkaXRMaW5lcxIcLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVxdWVzdBodLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVzcG9uc2USTwoMQ2x1c3RlclN0YXRlEh4uZXRjbGl0ZXBiLkNsdXN0ZXJTdGF0ZVJlcXVlc3QaHy5ldGNsaXRlcGIuQ2x1c3RlclN0YXRlUmVzcG9uc2USQwoIRmluZEtleXMSGi5ldGNsaXRlcGIuRmluZEtleXNSZXF1ZXN0GhsuZXRjbGl0ZXBiLkZpbmRLZXlzUmVzcG9uc2USTAoLQmFja3VwU3RhdGUSHS5ldGNsaXRlcGIuQmFja3VwU3RhdGVSZXF1ZXN0Gh4uZXRjbGl0ZXBiLkJhY2t1cFN0YXRlUmVzcG9uc2USYQoSTGlzdFJlY292ZXJ5UG9pbnRzEiQuZXRjbGl0ZXBiLkxpc3RSZWNvdmVyeVBvaW50c1JlcXVlc3QaJS5ldGNsaXRlcGIuTGlzdFJlY292ZXJ5UG9pbnRzUmVzcG9uc2USWwoQRGVmcmFnbWVudE1lbWJlchIiLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVxdWVzdBojLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVzcG9uc2USYQoSVHJhbnNmZXJMZWFkZXJzaGlwEiQuZXRjbGl0ZXBiLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaJS5ldGNsaXRlcGIuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USUgoNV2l0bmVzc1N0YXR1cxIfLmV0Y2xpdGVwYi5XaXRuZXNzU3RhdHVzUmVxdWVzdBogLmV0Y2xpdGVwYi5XaXRuZXNzU3RhdHVzUmVzcG9uc2USUgoNUmVtb3ZlV2l0bmVzcxIfLmV0Y2xpdGVwYi5SZW1vdmVXaXRuZXNzUmVxdWVzdBogLmV0Y2xpdGVwYi5SZW1vdmVXaXRuZXNzUmVzcG9uc2ViBnByb3RvMw", [file_etcdserverpb_rpc]);
 
 /**
  * @generated from message etclitepb.ListLevelRequest
@@ -720,6 +720,135 @@ export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResp
   messageDesc(file_etclitepb_explore, 23);
 
 /**
+ * @generated from message etclitepb.WitnessStatusRequest
+ */
+export type WitnessStatusRequest = Message<"etclitepb.WitnessStatusRequest"> & {
+};
+
+/**
+ * Describes the message etclitepb.WitnessStatusRequest.
+ * Use `create(WitnessStatusRequestSchema)` to create a new message.
+ */
+export const WitnessStatusRequestSchema: GenMessage<WitnessStatusRequest> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 24);
+
+/**
+ * @generated from message etclitepb.WitnessStatusResponse
+ */
+export type WitnessStatusResponse = Message<"etclitepb.WitnessStatusResponse"> & {
+  /**
+   * The responding member is the first.
+   *
+   * @generated from field: repeated etclitepb.WitnessView members = 1;
+   */
+  members: WitnessView[];
+};
+
+/**
+ * Describes the message etclitepb.WitnessStatusResponse.
+ * Use `create(WitnessStatusResponseSchema)` to create a new message.
+ */
+export const WitnessStatusResponseSchema: GenMessage<WitnessStatusResponse> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 25);
+
+/**
+ * @generated from message etclitepb.WitnessView
+ */
+export type WitnessView = Message<"etclitepb.WitnessView"> & {
+  /**
+   * Hexadecimal.
+   *
+   * @generated from field: string member_id = 1;
+   */
+  memberId: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * The witness's ID among the voters, in hexadecimal; empty if the cluster has no witness.
+   *
+   * @generated from field: string witness_id = 3;
+   */
+  witnessId: string;
+
+  /**
+   * The member's --witness.
+   *
+   * @generated from field: string location = 4;
+   */
+  location: string;
+
+  /**
+   * @generated from field: bool reachable = 5;
+   */
+  reachable: boolean;
+
+  /**
+   * The record that the member read last, as JSON; empty if there was none.
+   *
+   * @generated from field: string record = 6;
+   */
+  record: string;
+
+  /**
+   * The member leads without its peer.
+   *
+   * @generated from field: bool solo = 7;
+   */
+  solo: boolean;
+
+  /**
+   * The witness would elect the member if its peer failed now.
+   *
+   * @generated from field: bool can_take_over = 8;
+   */
+  canTakeOver: boolean;
+
+  /**
+   * What is wrong, and the fix; empty if nothing is.
+   *
+   * @generated from field: string problem = 9;
+   */
+  problem: string;
+};
+
+/**
+ * Describes the message etclitepb.WitnessView.
+ * Use `create(WitnessViewSchema)` to create a new message.
+ */
+export const WitnessViewSchema: GenMessage<WitnessView> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 26);
+
+/**
+ * @generated from message etclitepb.RemoveWitnessRequest
+ */
+export type RemoveWitnessRequest = Message<"etclitepb.RemoveWitnessRequest"> & {
+};
+
+/**
+ * Describes the message etclitepb.RemoveWitnessRequest.
+ * Use `create(RemoveWitnessRequestSchema)` to create a new message.
+ */
+export const RemoveWitnessRequestSchema: GenMessage<RemoveWitnessRequest> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 27);
+
+/**
+ * @generated from message etclitepb.RemoveWitnessResponse
+ */
+export type RemoveWitnessResponse = Message<"etclitepb.RemoveWitnessResponse"> & {
+};
+
+/**
+ * Describes the message etclitepb.RemoveWitnessResponse.
+ * Use `create(RemoveWitnessResponseSchema)` to create a new message.
+ */
+export const RemoveWitnessResponseSchema: GenMessage<RemoveWitnessResponse> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 28);
+
+/**
  * @generated from service etclitepb.Explore
  */
 export const Explore: GenService<{
@@ -823,6 +952,26 @@ export const Explore: GenService<{
     methodKind: "unary";
     input: typeof TransferLeadershipRequestSchema;
     output: typeof TransferLeadershipResponseSchema;
+  },
+  /**
+   * Makes both members of a pair read their witness, and returns their views. Works without a leader. Requires the root role.
+   *
+   * @generated from rpc etclitepb.Explore.WitnessStatus
+   */
+  witnessStatus: {
+    methodKind: "unary";
+    input: typeof WitnessStatusRequestSchema;
+    output: typeof WitnessStatusResponseSchema;
+  },
+  /**
+   * Removes the witness from the cluster and deletes its record. Requires the root role.
+   *
+   * @generated from rpc etclitepb.Explore.RemoveWitness
+   */
+  removeWitness: {
+    methodKind: "unary";
+    input: typeof RemoveWitnessRequestSchema;
+    output: typeof RemoveWitnessResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_etclitepb_explore, 0);

@@ -325,6 +325,8 @@ const explore: Case[] = [
   { name: "Explore/ListRecoveryPoints", bytesMin: 0 },
   { name: "Explore/DefragmentMember", error: /member not found/ },
   { name: "Explore/TransferLeadership", error: /bad leader transferee/ },
+  { name: "Explore/WitnessStatus" },
+  { name: "Explore/RemoveWitness", error: /no witness/ },
 ];
 
 /** These run last, because the watches above need the history. */
