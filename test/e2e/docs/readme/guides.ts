@@ -52,6 +52,34 @@ cat host*/var/log/etclite/audit.log`;
   return script.replaceAll("10.0.0.", "127.0.0.").replaceAll("2381", "42379").replaceAll("s3://", "");
 }
 
+/** As in `production`. The host that is switched off is killed, and returns before the witness is removed. */
+function witness(page: CodeBlocks): string {
+  const base = new CodeBlocks("docs/operations/production-deployment.md");
+  const on = (host: string, commands: string) =>
+    commands.replace(/ -[og] etclite/g, "").replace(/\/(?:etc|var)\//g, `${host}$&`);
+  const install = base.take("install -d -g etclite") + page.take("site-7.crt site-7.key");
+  const configure = page.write("/etc/etclite/etclite.yml", "initial-cluster-token");
+  const host = (n: number) =>
+    on(`host${n}`, install + configure).replace(/^(?!initial-cluster:).*/gm, (line) =>
+      line.replaceAll("node1", `node${n}`).replaceAll("10.0.0.1", `10.0.0.${n}`),
+    );
+  const hub = `install -D -t /etc/etclite/pki ca.crt hub.crt hub.key\n${page.write("/etc/etclite/etclite.yml", "name: hub")}`;
+  const script = `${certificates(base)}${page.take("issue hub")}${host(1)}${host(2)}${on("hub", hub)}
+boot() { etclite --config-file $1/etc/etclite/etclite.yml 2>> $1/server.log & }
+echo "listen-peer-urls: http://10.0.0.9:2380" >> hub/etc/etclite/etclite.yml
+boot hub
+until curl -sf --cacert ca.crt --cert root.crt --key root.key https://10.0.0.9:2379/health; do kill -0 $!; sleep 0.2; done
+systemctl() { boot host1; boot host2; }
+${page.take("role add site-7", "systemctl enable", "witness status")}
+kill -9 $!
+${page.take("still here")}
+boot host2
+until etclite ctl witness status; do sleep 1; done
+${page.take("witness remove")}
+ETCDCTL_ENDPOINTS=https://10.0.0.9:2379 etclite ctl get --prefix /witness/ --count-only -w fields`;
+  return script.replaceAll("10.0.0.", "127.0.0.");
+}
+
 function tls(page: CodeBlocks): string {
   const script = `${certificates(new CodeBlocks("docs/operations/production-deployment.md"))}
 for name in server member; do cp node1.crt $name.crt; cp node1.key $name.key; done
@@ -230,6 +258,16 @@ export const guides: readonly Document[] = [
       "metrics are served without TLS": /^etcd_server_has_leader 1$/m,
       "the certificates are monitored": /^etclite_certificate_days_left\S* 36[45]/m,
       "the write is audited": /"user":"app".*"put":"\/app\/greeting"/,
+    },
+  },
+  {
+    path: "docs/operations/witness.md",
+    workDir: "empty",
+    script: witness,
+    expected: {
+      "either member can take over": /(?:^node[12] \(\w+\): can take over\n){2}/m,
+      "one host serves alone": /^greeting\nstill here$/m,
+      "the witness and its record are removed": /^Witness removed[\s\S]*^"Count" : 0$/m,
     },
   },
   {
