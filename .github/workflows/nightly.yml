@@ -42,6 +42,8 @@ jobs:
           - suite: faults --minutes 30
           - suite: faults --shared-log --minutes 30
             apt: postgresql
+          - suite: faults --witness etcd --minutes 15
+          - suite: faults --witness s3 --minutes 15
           - suite: fuzz
           - suite: growth
           - suite: image
@@ -76,6 +78,7 @@ jobs:
           - suite: transactions
           - suite: typed-client
           - suite: upgrade
+          - suite: witness
           - suite: x509
     runs-on: ubuntu-24.04
     timeout-minutes: 120

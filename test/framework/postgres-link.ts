@@ -1,4 +1,4 @@
-/** A fault-injecting TCP proxy in front of a PostgreSQL server. */
+/** A fault-injecting TCP proxy in front of a PostgreSQL server or a witness. */
 import { connect, createServer, type Socket } from "node:net";
 import { setTimeout } from "node:timers/promises";
 import { freePort } from "./ports.ts";
@@ -18,6 +18,8 @@ export class LinkShape {
   bytesPerSecond = Number.POSITIVE_INFINITY;
   /** Both directions together. */
   bytes = 0;
+  /** The reads that delivered those bytes. */
+  chunks = 0;
   connections = 0;
 }
 
@@ -43,6 +45,7 @@ function carry(
   };
   socket.on("data", (chunk: Buffer) => {
     shape.bytes += chunk.length;
+    shape.chunks++;
     const step = Number.isFinite(shape.bytesPerSecond) ? packetBytes : chunk.length;
     for (let at = 0; at < chunk.length; at += step) {
       const packet = chunk.subarray(at, at + step);
@@ -127,6 +130,10 @@ export class PostgresLink {
       link.#listener.once("error", reject).listen({ port: link.port, host: "127.0.0.1" }, resolve);
     });
     return link;
+  }
+
+  get openConnections(): number {
+    return this.#relays.size;
   }
 
   /** Affects the connections that are open now. New ones work. */

@@ -5,13 +5,14 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import { killOnExit } from "../../framework/exec.ts";
 import { httpGet, httpPost } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import { eventually, type Report, retryUntilSuccess } from "../../framework/report.ts";
 import { scratchDir } from "../../framework/scratch.ts";
+import { untilRedundant, WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { secure } from "./auth-tokens.ts";
 import { patroniInstallation } from "./external-clients.ts";
 
@@ -26,6 +27,7 @@ const nobodyUid = 65534;
 const isRoot = process.getuid?.() === 0;
 /** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */
 const leaderTtlSeconds = 20;
+const patroniUser = { name: "patroni", password: "its", role: "patroni", prefix: "/service/" };
 
 export async function patroniChecks({ binary, dir, report }: PatroniSuite): Promise<void> {
   const installDir = await patroniInstallation();
@@ -46,6 +48,56 @@ export async function patroniChecks({ binary, dir, report }: PatroniSuite): Prom
     },
     300_000,
   );
+  if (basename(binary) === "etcd") return;
+  await report.check(
+    "PostgreSQL keeps its leader key while each member of a pair with a witness is killed, and fails over with its host",
+    () => checkPair(binary, join(dir, "pair"), installDir),
+    300_000,
+  );
+}
+
+/** Each host runs one member and one PostgreSQL. */
+async function checkPair(binary: string, dir: string, installDir: string): Promise<void> {
+  const hub = await WitnessServer.start("etcd", dir);
+  await using cluster = await Cluster.start({ binary, dir, ...(await hub.newWitness()).options });
+  const ctl = await secure(cluster, patroniUser);
+  const ports = cluster.members.map(({ clientPort }) => clientPort);
+  const home = scratchDir("patroni-pair");
+  chmodSync(home, 0o755);
+  const start = (name: string) =>
+    Postgres.start({ installDir, home, name, hosts: ports.map((port) => `127.0.0.1:${port}`) });
+  const one = await start("one");
+  await one.waitForCluster({ one: "leader running 1" });
+  const two = await start("two");
+  await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
+  const leaderKey = async () =>
+    JSON.parse(
+      await retryUntilSuccess("the leader key is read", () =>
+        ctl.ok(["get", "/service/suite/leader", "-w=json"]),
+      ),
+    ).kvs;
+  const before = await leaderKey();
+  for (const member of cluster.members) {
+    await untilRedundant(ports);
+    await member.kill();
+    // The leader key would expire meanwhile if Patroni could not renew its lease through the survivor.
+    const outage = await retryUntilSuccess("a lease is granted", () =>
+      ctl.ok(["lease", "grant", `${leaderTtlSeconds + 3}`]),
+    );
+    const isOver = async () =>
+      /already expired/.test(await ctl.ok(["lease", "timetolive", outage.split(" ")[1]!]));
+    await eventually("the outage has exceeded the TTL", isOver, { intervalMs: 1_000 });
+    assert.deepEqual(await leaderKey(), before);
+    await cluster.startMember(member);
+  }
+  await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
+  assert.doesNotMatch(readFileSync(join(home, "one.log"), "utf8"), /demot/i);
+  await untilRedundant(ports);
+  one.kill();
+  await cluster.members[0]!.kill();
+  await two.waitForCluster({ two: "leader running 2" });
+  await two.stop();
+  await hub.close();
 }
 
 async function checkFailover(
@@ -77,7 +129,7 @@ async function checkFailover(
 /** Starts three members with a user `patroni` who has access to the keys under `/service/`. */
 async function startMembers(binary: string, dir: string): Promise<Cluster> {
   const cluster = await Cluster.start({ binary, dir, size: 3, flags: ["--bcrypt-cost=4"] });
-  await secure(cluster, { name: "patroni", password: "its", role: "patroni", prefix: "/service/" });
+  await secure(cluster, patroniUser);
   return cluster;
 }
 

@@ -3,7 +3,9 @@
  * API server.
  */
 import assert from "node:assert/strict";
-import { eventually, type Report } from "../../framework/report.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { eventually, type Report, withTimeout } from "../../framework/report.ts";
+import { untilRedundant, WitnessServer } from "../../robustness/witness/test-witness.ts";
 import type { KubeClient, Watch } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { type Member, stopStore, type World } from "./world.ts";
@@ -103,6 +105,74 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
   await api.stop();
   await stopStore(members);
 }
+
+/** Kills each member of a pair with a witness in turn, under an API server whose client holds a Lease. */
+export async function pairChecks(world: World, report: Report): Promise<void> {
+  const hub = await WitnessServer.start("etcd", world.createDir("witness"));
+  const settings = await (await hub.newWitness()).options.settingsFor("n1");
+  const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
+  const members = await world.startStore(2, flags);
+  const api = await world.startApi(members);
+  const { client } = api;
+  const inNamespace = await namespace({ world, members, api, report }, "pair");
+  const [path, leases] = [inNamespace("configmaps"), "/apis/coordination.k8s.io/v1/namespaces/pair/leases"];
+  const killEach = async (): Promise<void> => {
+    const watch = client.watch(path, { resourceVersion: (await client.list(path)).metadata.resourceVersion });
+    const { uid } = (
+      await client.create(leases, { metadata: { name: "held" }, spec: { holderIdentity: "me" } })
+    ).metadata;
+    const writer = new Writer(client, path);
+    const renewals = [performance.now()];
+    let isHeld = true;
+    const holder = (async () => {
+      for (; isHeld; await sleep(leaderElection.retryMs)) {
+        const renewal = client.patch(`${leases}/held`, {
+          spec: { renewTime: new Date().toISOString().replace("Z", "000Z") },
+        });
+        await withTimeout(renewal, leaderElection.renewDeadlineMs / 2).then(
+          () => renewals.push(performance.now()),
+          () => {},
+        );
+      }
+    })();
+    const progress = async () => {
+      const [writes, renewed] = [writer.acknowledged.length, renewals.length];
+      await eventually(
+        "writes and renewals continue",
+        () => writer.acknowledged.length > writes + 50 && renewals.length > renewed + 1,
+      );
+    };
+    const ports = members.map(({ metricsPort }) => metricsPort);
+    await untilRedundant(ports);
+    const leader = await leaderOf(world, members);
+    try {
+      for (const member of [leader, members.find((other) => other !== leader)!]) {
+        await progress();
+        await member.server.kill();
+        await progress();
+        await world.restart(member, members, flags);
+        await untilRedundant(ports);
+      }
+      await progress();
+    } finally {
+      isHeld = false;
+      await Promise.all([holder, writer.stop()]);
+    }
+    await assertNothingLost(client, path, writer, watch);
+    watch.close();
+    assert.equal((await client.get(`${leases}/held`)).metadata.uid, uid);
+    const gapMs = Math.max(...renewals.slice(1).map((ms, at) => ms - renewals[at]!));
+    console.log(`longest gap between renewals ${Math.round(gapMs)} ms; ${writer.summary()}`);
+    assert.ok(gapMs < leaderElection.renewDeadlineMs, "a controller would have lost its Lease");
+  };
+  await report.check("no write or Lease is lost while each member is killed in turn", killEach, 240_000);
+  await api.stop();
+  await stopStore(members);
+  await hub.close();
+}
+
+/** The defaults of client-go's leader election, which also limits each attempt to half of the deadline. */
+const leaderElection = { retryMs: 2_000, renewDeadlineMs: 10_000 };
 
 async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round: number): Promise<void> {
   const { world, members, api } = context;

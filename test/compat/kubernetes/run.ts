@@ -17,7 +17,7 @@ import { joinChecks } from "./joins.ts";
 import { kineChecks } from "./kine.ts";
 import { logChecks } from "./logs.ts";
 import { objectChecks } from "./objects.ts";
-import { clusterChecks, restartChecks } from "./outages.ts";
+import { clusterChecks, pairChecks, restartChecks } from "./outages.ts";
 import { automaticRestoreCheck, restoreChecks } from "./restores.ts";
 import { buildStorageTests, sharedLogWrapper, storageTests } from "./storage-tests.ts";
 import { shortIntervalFlags, storeChecks } from "./store.ts";
@@ -29,6 +29,7 @@ const groups = [
   "uncached",
   "encryption",
   "cluster",
+  "pair",
   "joins",
   "restores",
   "controllers",
@@ -111,6 +112,7 @@ if (only.includes("uncached")) {
 }
 if (only.includes("encryption")) await encryptionChecks(world, newReport("encryption"));
 if (only.includes("cluster")) await clusterChecks(world, newReport("cluster"));
+if (only.includes("pair") && !sharedLog) await pairChecks(world, newReport("pair"));
 if (only.includes("joins")) {
   const report = newReport("joins");
   if (sharedLog) report.skipped("kubeadm adds members", "members of a shared log join without MemberAdd");

@@ -17,7 +17,7 @@ export class Seaweed {
   readonly #arguments: readonly string[];
   #child: ChildProcess | undefined;
 
-  private constructor(binary: string, dir: string, ports: readonly number[]) {
+  private constructor(binary: string, dir: string, ports: readonly number[], more: readonly string[]) {
     const [s3Port, master, volume, filer] = ports as [number, number, number, number];
     this.s3Port = s3Port;
     this.#binary = binary;
@@ -37,12 +37,13 @@ export class Seaweed {
       "-s3",
       `-s3.port=${s3Port}`,
       `-s3.config=${config}`,
+      ...more,
     ];
   }
 
-  static async start(dir: string): Promise<Seaweed> {
+  static async start(dir: string, moreArguments: readonly string[] = []): Promise<Seaweed> {
     const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-    const server = new Seaweed(await weed(), dir, ports);
+    const server = new Seaweed(await weed(), dir, ports, moreArguments);
     await server.start();
     return server;
   }

@@ -11,6 +11,7 @@ import { checkMutualTls } from "./mutual-tls.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkSharedLog } from "./shared-log.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
+import { checkWitness } from "./witness.ts";
 
 const { options, binary, dir } = setUpSuite(
   "browser",
@@ -27,6 +28,7 @@ const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
 await checkWithoutQuorum({ ...suite, pictures });
 await checkSharedLog({ ...suite, pictures });
+await checkWitness({ ...suite, pictures });
 await checkFaults({ ...suite, pictures });
 await checkMaintenance({ ...suite, pictures });
 await checkMutualTls({ ...suite, pictures });

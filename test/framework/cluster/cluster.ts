@@ -14,6 +14,8 @@ export interface ClusterOptions extends MemberOptions {
   readonly settings?: Settings;
   /** Returns further keys for one member. */
   readonly settingsFor?: ((name: string) => Promise<Settings>) | undefined;
+  /** Returns environment variables for one member. */
+  readonly envFor?: ((name: string) => Promise<ClusterMember["env"]>) | undefined;
   /** If set, the members are configured by flags instead of files and settings, with these in addition. */
   readonly flags?: readonly string[] | ((member: ClusterMember) => readonly string[]);
   /** Alternative binaries by member name. */
@@ -56,6 +58,7 @@ export class Cluster {
       ...this.#options,
       binary: other ?? this.#options.binary,
     });
+    member.env = (await this.#options.envFor?.(name)) ?? {};
     if (network) {
       member.proxyPort = await freePort();
       await network.listen(name, member.proxyPort, member.peerPort);

@@ -34,6 +34,8 @@ export class ClusterMember {
   binary: string | undefined;
   server: ServerProcess | undefined;
   isPaused = false;
+  /** Additional environment variables for every start. */
+  env: Readonly<Record<string, string>> = {};
   /** The dedicated file system for the member's data, if any. */
   disk: SmallDisk | undefined;
   readonly client: TestClient;
@@ -85,7 +87,7 @@ export class ClusterMember {
   /** Starts the process with flags for its name, directory and URLs, followed by `flags`. */
   start(flags: readonly string[], env: Readonly<Record<string, string>> = {}): void {
     const baseFlags = Object.entries(this.#identity()).map(([key, value]) => `--${key}=${value}`);
-    this.#spawn({ baseFlags, flags, env: { ...cleanEnvironment(), ...env } });
+    this.#spawn({ baseFlags, flags, env });
   }
 
   /** Starts the process from a YAML file. As in etcd, `initialCluster` only matters on the first start. */
@@ -119,7 +121,8 @@ export class ClusterMember {
     const { binary, clientPort, peerPort } = this;
     const command = binary === undefined ? sourceCommand() : { binary };
     this.isPaused = false;
-    this.server = new ServerProcess({ ...command, ...options, dir: this.#dir, clientPort, peerPort });
+    const env = { ...cleanEnvironment(), ...this.env, ...options.env };
+    this.server = new ServerProcess({ ...command, ...options, env, dir: this.#dir, clientPort, peerPort });
   }
 
   /** Resolves when the member is healthy. Rejects with the tail of its log if it exits first. */

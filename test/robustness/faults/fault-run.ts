@@ -6,6 +6,7 @@ import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 import type { SharedDatabase } from "../../framework/cluster/shared-database.ts";
 import { Random } from "../../framework/random.ts";
 import { eventually } from "../../framework/report.ts";
+import { type TestWitness, untilRedundant } from "../witness/test-witness.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
 import { longestGaps, type Nemesis, type NemesisContext } from "./faults.ts";
 import { type OnHistory, RegisterKeys } from "./register-keys.ts";
@@ -25,6 +26,8 @@ export interface FaultRunOptions {
   readonly hasNetwork?: boolean;
   /** Runs the members on a shared log in this database, which must have links. */
   readonly database?: SharedDatabase | undefined;
+  /** Runs two members with this witness. */
+  readonly witness?: TestWitness | undefined;
   readonly onHistory?: OnHistory;
   readonly log: (line: string) => void;
 }
@@ -76,7 +79,7 @@ export class FaultRun {
 
   async run(): Promise<FaultRunReport> {
     const { binary, dir, snapshotCount = defaultSnapshotCount } = this.#options;
-    const { settings, database, hasNetwork = true } = this.#options;
+    const { settings, database, witness, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await Cluster.start({
       binary,
@@ -84,6 +87,7 @@ export class FaultRun {
       size: 3,
       ...(hasNetwork && { network }),
       settingsFor: database && ((name) => database.settingsFor(name)),
+      ...witness?.options,
       settings: {
         ...settings,
         "snapshot-count": snapshotCount,
@@ -91,6 +95,7 @@ export class FaultRun {
       },
     });
     try {
+      if (witness) await untilRedundant(cluster.members.map(({ clientPort }) => clientPort));
       return await this.#with(cluster, network);
     } finally {
       await cluster.close();
@@ -98,14 +103,14 @@ export class FaultRun {
   }
 
   async #with(cluster: Cluster, network: PeerNetwork): Promise<FaultRunReport> {
-    const { log, nemesis, database } = this.#options;
+    const { log, nemesis, database, witness } = this.#options;
     const fromMs = performance.now();
     const clients = this.#clients(cluster);
     const running = clients.map((client) => client.run());
     const watchers = this.#watchers(cluster);
     for (const watcher of watchers) void watcher.run();
     const stopCompacting = this.#compactPeriodically(cluster, watchers);
-    const faults = nemesis({ cluster, network, database, random: this.#random.fork(), log });
+    const faults = nemesis({ cluster, network, database, witness, random: this.#random.fork(), log });
     try {
       await this.#orFailure(faults.run());
       log("calm");

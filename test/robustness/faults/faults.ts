@@ -7,6 +7,7 @@ import type { SharedDatabase } from "../../framework/cluster/shared-database.ts"
 import type { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import type { Random } from "../../framework/random.ts";
 import { describeExit } from "../../framework/server-process.ts";
+import type { TestWitness } from "../witness/test-witness.ts";
 import { DatabaseFaults } from "./database-faults.ts";
 
 /** The cluster and network into which faults are injected. */
@@ -15,6 +16,7 @@ export interface NemesisContext {
   readonly network: PeerNetwork;
   /** Set if the members use a shared log. */
   readonly database?: SharedDatabase | undefined;
+  readonly witness?: TestWitness | undefined;
   readonly random: Random;
   readonly log: (line: string) => void;
 }
@@ -53,7 +55,7 @@ const leftBytesMax = 64 * 1024;
 
 /**
  * An interval during which a majority of members were running and connected in both directions. On a shared log, one
- * running member that can reach the database is enough.
+ * running member that can reach the database is enough. A witness counts while there is only one fault.
  */
 export interface QuorumTime {
   readonly fromMs: number;
@@ -126,6 +128,14 @@ export class Faults implements Nemesis {
     }
     if (this.#databaseFaults && random.chance(0.4)) {
       await this.#injectSharedLogFault(victim, this.#databaseFaults);
+      this.#noteQuorum();
+      return;
+    }
+    const link = this.#options.witness?.linkOf(victim.name);
+    if (link && random.chance(0.2)) {
+      // The held requests arrive afterwards, also if the member has abandoned them.
+      link.cut();
+      this.#add("witness link", undefined, 8_000, () => void link.heal());
       this.#noteQuorum();
       return;
     }
@@ -261,10 +271,11 @@ export class Faults implements Nemesis {
     const { cluster, network } = this.#options;
     const serving = cluster.members.filter((member) => member.isServing);
     const joined = (a: ClusterMember, b: ClusterMember) => a === b || network.isConnected(a.name, b.name);
+    const witnessVotes = this.#options.witness && this.#active.length === 1 ? 1 : 0;
     const isQuorum = serving.some(
       (member) =>
         this.#databaseFaults?.isAvailableTo(member.name) ??
-        serving.filter((other) => joined(member, other)).length * 2 > cluster.members.length,
+        (serving.filter((other) => joined(member, other)).length + witnessVotes) * 2 > cluster.members.length,
     );
     const last = this.quorumTimes.at(-1);
     const nowMs = performance.now();

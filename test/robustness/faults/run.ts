@@ -9,6 +9,7 @@ import { seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
+import { WitnessServer } from "../witness/test-witness.ts";
 import { FaultRun } from "./fault-run.ts";
 import { Faults, type NemesisContext } from "./faults.ts";
 import { lostMajority } from "./lost-majority.ts";
@@ -23,11 +24,13 @@ const { options, binary, dir } = setUpSuite(
     seed: { type: "string" },
     only: { type: "string", default: "lost-majority,faults" },
     "shared-log": { type: "boolean", default: false },
+    witness: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --only LIST     any of lost-majority,faults
   --minutes N     duration of fault injection (default 10)
   --shared-log    runs the members on PostgreSQL, adds database faults, and omits lost-majority
+  --witness KIND  runs two members with a witness in etcd or s3, cuts their links to it, and omits lost-majority
   --seed S        reproduces a run's random choices, but not its timing
   --verbose, -v   logs each fault`,
 );
@@ -41,24 +44,33 @@ const parts = options.only.split(",");
 const report = new Report();
 console.log(`seed ${seed}`);
 
-if (parts.includes("lost-majority") && !options["shared-log"]) {
+if (parts.includes("lost-majority") && !options["shared-log"] && options.witness === undefined) {
   const name = "the survivor of a lost majority recovers as a single member and grows back to three";
   await report.check(name, () => lostMajority(binary, join(dir, "lost-majority")), 180_000);
 }
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
   const database = options["shared-log"] ? await SharedDatabase.start({ hasLinks: true }) : undefined;
-  const required = database ? [/^failover/, /^database link/] : [];
+  const hub = options.witness ? await WitnessServer.start(options.witness, join(dir, "witness")) : undefined;
+  const witness = await hub?.newWitness();
+  const required = database
+    ? [/^failover/, /^database link/]
+    : hub
+      ? [/^witness link/, /^kill$/, /^isolate/]
+      : [];
   const nemesis = (stage: NemesisContext) => new Faults(stage, minutes, required);
   const histories = join(dir, "histories.jsonl");
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults violate no guarantee`,
     async () =>
-      printReport(await new FaultRun({ binary, dir, seed, nemesis, database, onHistory, log }).run()),
+      printReport(
+        await new FaultRun({ binary, dir, seed, nemesis, database, witness, onHistory, log }).run(),
+      ),
     minutes * 60_000 + 600_000,
   );
   await database?.close();
+  await hub?.close();
   await report.check("porcupine agrees", () => checkWithPorcupine(histories), 3_600_000);
 }
 report.finish();

@@ -1,0 +1,289 @@
+/** One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that no write was lost. */
+import assert from "node:assert/strict";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
+import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
+import { repository } from "../../framework/paths.ts";
+import { skip, until } from "../../framework/report.ts";
+import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
+import type { Pair } from "./pair.ts";
+import { type TestWitness, type WitnessServer, witnessMetric } from "./test-witness.ts";
+
+export interface Context {
+  readonly hub: WitnessServer;
+  /** Starts a pair, which the caller closes. */
+  start(options?: { readonly witness?: TestWitness; readonly settings?: Settings }): Promise<Pair>;
+  /** Prints a pause in milliseconds, and fails the check if it is too long. */
+  onPause(ms: number): void;
+}
+
+type Scenario = (context: Context) => Promise<void>;
+
+/** The first cell of each row of the guide's table. */
+export function documentedFailures(): string[] {
+  const guide = readFileSync(join(repository, "docs/operations/witness.md"), "utf8");
+  return [...guide.matchAll(/^\| (.*?) \|/gm)].map(([, failure]) => failure!).slice(2);
+}
+
+/** `begin` starts a fault and returns the function that ends it. */
+const failover =
+  (
+    role: "leader" | "follower",
+    begin: (victim: ClusterMember, pair: Pair) => Promise<() => unknown>,
+  ): Scenario =>
+  async ({ start, onPause }) => {
+    const pair = await start();
+    const victim = (await pair.roles())[role === "leader" ? 0 : 1];
+    let end = (): unknown => undefined;
+    try {
+      const inject = async () => {
+        end = await begin(victim, pair);
+      };
+      onPause(await pair.pauseOf(inject));
+    } finally {
+      await end();
+    }
+    await pair.untilRedundant();
+  };
+
+async function kill(victim: ClusterMember, { cluster }: Pair) {
+  await victim.kill();
+  return () => cluster.startMember(victim);
+}
+
+async function stall({ server, dataDir }: ClusterMember) {
+  const reason = stallsUnsupportedReason();
+  if (reason !== undefined) skip(reason);
+  const files = filesOf(dataDir, ["log", "store"]);
+  const stalled = await DiskStall.begin({ pid: server!.pid, files, traceFile: `${dataDir}.strace` });
+  return () => stalled.end();
+}
+
+/** Kills the follower, and returns it after the leader has acknowledged writes that it lacks. */
+async function goSolo(pair: Pair): Promise<[solo: ClusterMember, stale: ClusterMember]> {
+  const [leader, follower] = await pair.roles();
+  await follower.kill();
+  await pair.untilWritten();
+  await pair.untilSolo(leader);
+  return [leader, follower];
+}
+
+async function assertStatus(pair: Pair, member: ClusterMember, expected: RegExp): Promise<void> {
+  await until(
+    `witness status reports ${expected}`,
+    async () => {
+      const { status, output } = await pair.ctl(member, "witness", "status");
+      assert.match(output, expected);
+      return status === 1;
+    },
+    30_000,
+  );
+}
+
+const witnessIdOf = async (pair: Pair): Promise<string> =>
+  JSON.parse((await pair.ctl(pair.cluster.members[0]!, "witness", "status", "-w=json")).stdout).members[0]
+    .witness_id;
+
+/** Waits until the pair has replaced the witness `id`, and checks that the new one works. */
+async function assertReplaced(pair: Pair, id: string): Promise<void> {
+  await until("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), 60_000);
+  const [leader] = await pair.roles();
+  const restart = await kill(leader, pair);
+  await pair.untilWritten();
+  await restart();
+}
+
+export const failures: Readonly<Record<string, Scenario>> = {
+  "The follower dies": failover("follower", kill),
+  "The leader dies": failover("leader", kill),
+  "The leader is suspended": failover("leader", async (victim) => {
+    victim.pause();
+    return () => victim.resume();
+  }),
+  "The leader is shut down": failover("leader", async (victim, { cluster }) => {
+    assert.equal(await victim.stop(), 0);
+    return () => cluster.startMember(victim);
+  }),
+  "The follower's disk stalls": failover("follower", stall),
+  "The leader's disk stalls": failover("leader", stall),
+
+  async "The link between the members fails"({ start, onPause }) {
+    const pair = await start();
+    await pair.untilRedundant();
+    const cut = () => {
+      pair.network.cut("n1", "n2", "hold");
+      pair.network.cut("n2", "n1", "hold");
+    };
+    onPause(await pair.pauseOf(cut));
+    const winner = await pair.cluster.waitForLeader();
+    await pair.assertUnavailable(pair.peerOf(winner));
+    await pair.assertNothingLost([winner]);
+    pair.network.healAll();
+    await pair.untilRedundant();
+  },
+
+  async "A member returns"({ start, onPause }) {
+    const pair = await start();
+    const [solo, stale] = await goSolo(pair);
+    onPause(await pair.pauseOf(() => pair.cluster.startMember(stale).then(() => pair.untilRedundant())));
+    const restart = await kill(solo, pair);
+    await pair.untilWritten();
+    await pair.assertNothingLost([stale]);
+    await restart();
+  },
+
+  async "A disk is replaced"({ start }) {
+    const pair = await start();
+    for (const member of await pair.roles()) {
+      await member.kill();
+      rmSync(member.dataDir, { recursive: true });
+      await pair.cluster.startMember(member);
+      await member.ready();
+      await pair.untilRedundant();
+      await pair.assertNothingLost();
+    }
+  },
+
+  async "The witness is unreachable"({ start, onPause }) {
+    const pair = await start();
+    const [leader] = await pair.roles();
+    const { links } = pair.witness;
+    const cut = () => {
+      for (const link of links) link.cut();
+      return assertStatus(pair, leader, /(?:cannot take over.*no response.*\n.*){2}/);
+    };
+    onPause(await pair.pauseOf(cut));
+    assert.equal(await witnessMetric(leader.clientPort, "reachable"), 0);
+    await Promise.all(links.map((link) => link.heal()));
+    await until(
+      "the witness is reachable",
+      async () => (await pair.ctl(leader, "witness", "status")).status === 0,
+    );
+    const [solo, stale] = await goSolo(pair);
+    for (const link of links) link.cut();
+    onPause(await pair.pauseOf(() => assertStatus(pair, solo, /leads alone/)));
+    await pair.cluster.startMember(stale);
+  },
+
+  async "The witness is unreachable, and a member fails"({ start }) {
+    const pair = await start();
+    const [leader, follower] = await pair.roles();
+    const link = pair.witness.linkOf(follower.name);
+    for (const each of pair.witness.links) each.cut();
+    await leader.kill();
+    await pair.assertUnavailable(follower);
+    await follower.server!.logged(/witness.*no response/, 15_000);
+    await pair.cluster.startMember(leader);
+    await pair.untilWritten();
+    await leader.kill();
+    await pair.assertUnavailable(follower);
+    await link.heal();
+    await pair.untilWritten();
+    await pair.cluster.startMember(leader);
+  },
+
+  async "Both members lose power"({ start }) {
+    const pair = await start();
+    const { cluster, witness } = pair;
+    const killBoth = () => Promise.all(cluster.members.map((member) => member.kill()));
+    await pair.untilRedundant();
+    await killBoth();
+    for (const link of witness.links) link.cut();
+    await cluster.startAll();
+    await pair.untilWritten();
+    await Promise.all(witness.links.map((link) => link.heal()));
+    const [leader, follower] = await pair.roles();
+    await killBoth();
+    await cluster.startMember(follower);
+    await pair.untilWritten();
+    await pair.assertNothingLost([follower]);
+    await cluster.startMember(leader);
+  },
+
+  async "The solo leader dies, and only its stale peer is up"({ start }) {
+    const pair = await start();
+    const [solo, stale] = await goSolo(pair);
+    await solo.kill();
+    await pair.cluster.startMember(stale);
+    await stale.server!.logged(new RegExp(`^(?=.*${solo.name}).*force-new-cluster`, "m"), 30_000);
+    await pair.assertUnavailable(stale);
+    await assertStatus(pair, stale, /cannot take over.*force-new-cluster/);
+    await pair.cluster.startMember(solo);
+    await pair.untilRedundant();
+  },
+
+  async "The solo leader's disk is lost"({ start }) {
+    const pair = await start();
+    await pair.untilRedundant();
+    await pair.untilWritten();
+    // `--force-new-cluster` keeps the entries that the member knows to be committed.
+    const sharedUntilMs = performance.now();
+    await pair.untilWritten();
+    const [solo, stale] = await goSolo(pair);
+    await solo.kill();
+    rmSync(solo.dataDir, { recursive: true });
+    pair.forfeitWrites(sharedUntilMs);
+    await pair.cluster.startMember(stale, "new", { "force-new-cluster": true });
+    await pair.untilWritten();
+    await pair.cluster.startMember(solo);
+    await pair.untilRedundant();
+  },
+
+  async "The witness's record is deleted"({ start, hub }) {
+    const pair = await start();
+    const [leader, follower] = await pair.roles();
+    const id = await witnessIdOf(pair);
+    await hub.write(pair.witness.key, undefined);
+    await leader.kill();
+    await pair.assertUnavailable(follower);
+    await assertStatus(pair, follower, /cannot take over.*record/);
+    await pair.cluster.startMember(leader);
+    await assertReplaced(pair, id);
+  },
+
+  async "The witness's store is rolled back"({ start, hub }) {
+    const pair = await start();
+    await pair.untilRedundant();
+    const [id, backup] = [await witnessIdOf(pair), await hub.read(pair.witness.key)];
+    const [solo, stale] = await goSolo(pair);
+    await pair.cluster.startMember(stale);
+    await pair.untilRedundant();
+    await hub.write(pair.witness.key, backup);
+    await pair.ctl(solo, "witness", "status");
+    await until("the rollback is logged", () => /rolled back/.test(solo.log() + stale.log()), 15_000);
+    await assertReplaced(pair, id);
+  },
+
+  async "The S3 server ignores conditional writes"({ start }) {
+    const s3 = new SmallS3();
+    s3.fault = ({ headers }) => void delete headers["if-match"];
+    await s3.start();
+    try {
+      const settingsFor = async () => ({ witness: `s3://${s3.bucket}/witness` });
+      const envFor = async () => ({
+        AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${s3.port}`,
+        AWS_ACCESS_KEY_ID: s3.accessKeyId,
+        AWS_SECRET_ACCESS_KEY: "secret",
+      });
+      const pair = await start({
+        witness: { links: [], options: { size: 2, settingsFor, envFor } } as unknown as TestWitness,
+      });
+      await assertStatus(pair, pair.cluster.members[0]!, /conditional write/);
+      assert.equal(await witnessIdOf(pair), "");
+    } finally {
+      await s3.close();
+    }
+  },
+
+  async "A third voter is added"({ start }) {
+    const pair = await start();
+    const [leader, follower] = await pair.roles();
+    const add = () => pair.ctl(follower, "member", "add", "n3", "--peer-urls=http://127.0.0.1:1");
+    await until("the request is rejected", async () => /witness remove/.test((await add()).output), 15_000);
+    assert.equal((await leader.client.memberList()).length, 2);
+    assert.match((await pair.ctl(follower, "witness", "remove")).output, /^Witness removed/);
+    assert.equal(await witnessIdOf(pair), "");
+    await until("the member is added", async () => (await add()).status === 0, 15_000);
+  },
+};

@@ -1,0 +1,114 @@
+/** `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the witness's traffic. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { eventually, Report, until } from "../../framework/report.ts";
+import { keepScratchDirs } from "../../framework/scratch.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { type Context, documentedFailures, failures } from "./failures.ts";
+import { Pair } from "./pair.ts";
+import { WitnessServer } from "./test-witness.ts";
+
+const { options, binary, dir } = setUpSuite(
+  "witness",
+  {
+    only: { type: "string", default: "etcd,s3" },
+    match: { type: "string", default: "" },
+    "pause-ms": { type: "string", default: "3000" },
+  },
+  `  --only LIST     the witness's stores: etcd, s3
+  --match REGEXP  run only the checks whose names match
+  --pause-ms N    the longest acceptable pause of writes (default 3000)`,
+);
+
+const checksPerDay = 2 * 24;
+const bytesPerDayMax = 1_000_000;
+
+/** Checks that a healthy pair leaves the witness alone, and extrapolates the hourly checks from one `witness status`. */
+async function traffic({ start }: Context): Promise<void> {
+  const pair = await start();
+  const [leader] = await pair.roles();
+  const { links } = pair.witness;
+  const wireBytes = async () => {
+    await eventually("the connections are closed", () => links.every((link) => link.openConnections === 0), {
+      timeoutMs: 15_000,
+    });
+    // Each segment and its acknowledgement have 66 bytes of headers. Opening and closing a connection takes 7 packets.
+    const packets = ({ shape }: (typeof links)[number]) =>
+      2 * (shape.chunks + shape.bytes / 1_400) + 7 * shape.connections;
+    return Math.round(links.reduce((sum, link) => sum + link.shape.bytes + 66 * packets(link), 0));
+  };
+  const before = await wireBytes();
+  for (let round = 0; round < 40; round++) await pair.untilWritten();
+  assert.equal(await wireBytes(), before, "a healthy pair has contacted the witness");
+  assert.equal((await pair.ctl(leader, "witness", "status")).status, 0);
+  const checkBytes = ((await wireBytes()) - before) / 2;
+  console.log(
+    `     ${checkBytes} bytes per check, ${Math.round((checkBytes * checksPerDay) / 1_000)} kB per day`,
+  );
+  assert.ok(checkBytes > 0 && checkBytes * checksPerDay < bytesPerDayMax);
+}
+
+async function wrongCredentials({ start, hub }: Context): Promise<void> {
+  const [witness, file] = [await hub.newWitness(), hub.path("wrong")];
+  writeFileSync(file, "wrong");
+  const envFor = async (name: string) => ({
+    ...(await witness.options.envFor!(name)),
+    AWS_SECRET_ACCESS_KEY: "wrong",
+  });
+  const pair = await start({
+    witness: { ...witness, options: { ...witness.options, envFor } },
+    settings: hub.kind === "etcd" ? { "witness-password-file": file } : {},
+  });
+  const status = () => pair.ctl(pair.cluster.members[0]!, "witness", "status");
+  assert.match((await status()).output, /invalid user ID or password|403 SignatureDoesNotMatch/);
+  if (hub.kind === "s3") return;
+  writeFileSync(file, "its");
+  await until("the corrected password is used", async () => (await status()).status === 0, 30_000);
+}
+
+const scenarios = {
+  ...failures,
+  "A healthy pair sends the witness less than 1 MB a day": traffic,
+  "Wrong credentials are reported": wrongCredentials,
+};
+
+const total = new Report();
+await total.check("every row of the guide has a scenario", () =>
+  assert.deepEqual(Object.keys(failures), documentedFailures()),
+);
+let pairCount = 0;
+for (const kind of options.only.split(",")) {
+  const report = new Report({ prefix: `${kind}:`, filter: new RegExp(options.match) });
+  const hub = await WitnessServer.start(kind, join(dir, kind));
+  for (const [name, scenario] of Object.entries(scenarios)) {
+    let pair: Pair | undefined;
+    const pauses: number[] = [];
+    const start: Context["start"] = async ({ witness, settings } = {}) => {
+      pair = await Pair.start(
+        binary,
+        join(dir, `pair-${++pairCount}`),
+        witness ?? (await hub.newWitness()),
+        settings,
+      );
+      return pair;
+    };
+    const run = async () => {
+      await scenario({ hub, start, onPause: (ms) => pauses.push(ms) });
+      if (pauses.length > 0) console.log(`     writes paused for ${pauses.join(" and ")} ms`);
+      await pair!.untilWritten();
+      await pair!.assertNothingLost();
+      assert.ok(
+        pauses.every((ms) => ms <= Number(options["pause-ms"])),
+        "writes paused for too long",
+      );
+    };
+    await report.check(name, run, 180_000);
+    await pair?.close();
+  }
+  await hub.close();
+  total.addAll([report]);
+}
+if (total.failures.length > 0) keepScratchDirs();
+total.finish();
+process.exit();
