@@ -2,9 +2,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Revision } from "../../../lib/ids.ts";
 import { noLease } from "../../../lib/ids.ts";
+import type { Version } from "../../../storage/backend/backend.ts";
 import { bytes } from "../testing/requests.ts";
 import { HotCache } from "./hot-cache.ts";
 import { Memtable } from "./memtable.ts";
+import type { RowBlock } from "./row-block.ts";
+import { RowCache } from "./row-cache.ts";
 
 const content = { createRevision: 2 as Revision, version: 1, lease: noLease, value: bytes("v") };
 
@@ -59,6 +62,27 @@ describe("KeyChain", () => {
       ).length;
     const full = new Uint8Array(160_000);
     assert.deepEqual([countShared(() => full), countShared(() => new Uint8Array(160_000))], [71, 8]);
+  });
+
+  it("does not pass a shared buffer on to the row cache, which outlives it", () => {
+    const retainedBytes: number[] = [];
+    const block = {
+      bytes: new Uint8Array(0),
+      rows: 0,
+      with(changes: readonly Version[]) {
+        retainedBytes.push(...changes.map(({ value }) => value.buffer.byteLength));
+        return this;
+      },
+    };
+    const cache = new RowCache(1_000_000);
+    cache.startTracking(1 as Revision);
+    cache.add({ from: "a", to: "z" }, block as unknown as RowBlock, 1 as Revision);
+    const memtable = new Memtable(1 as Revision);
+    const value = new Uint8Array(16_000).subarray(100, 2100);
+    const chain = memtable.addChain("k", bytes("k"), false);
+    cache.recordChange(memtable.append(chain, 2 as Revision, 0, { ...content, value }));
+    cache.find("k", { revision: 2 as Revision, versionAt: () => undefined });
+    assert.deepEqual(retainedBytes, [2000]);
   });
 
   it("finds the first version after a revision", () => {

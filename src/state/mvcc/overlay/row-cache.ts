@@ -10,7 +10,7 @@
 import type { Revision } from "../../../lib/ids.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
-import { versionOverheadBytes } from "./memtable.ts";
+import { ownBytes, versionOverheadBytes } from "./memtable.ts";
 import type { RowBlock } from "./row-block.ts";
 
 /** Memory used by a block in addition to its rows: objects, and the first and last key. */
@@ -100,8 +100,9 @@ export class RowCache {
     const entry = this.#entryOf(key);
     if (entry === undefined) return;
     const { changes } = entry;
-    // Do not keep the version itself: it would retain all older versions of its key.
-    const { sub, createRevision, lease, value } = version;
+    // The version itself would retain all older versions of its key, and its value the buffer that it arrived in.
+    const { sub, createRevision, lease } = version;
+    const value = ownBytes(version.value);
     const freedBytes = changes.get(key)?.value.length ?? -(key.length + versionOverheadBytes);
     changes.set(key, { key, modRevision, sub, createRevision, version: version.version, lease, value });
     entry.changed = modRevision;
