@@ -55,7 +55,8 @@ export class S3Target implements BackupTarget {
     prefix: string,
     { startAfter }: ListOptions = {},
   ): AsyncGenerator<readonly ListedFile[], void, undefined> {
-    const start = startAfter === undefined ? {} : { StartAfter: this.#prefix + startAfter };
+    // SeaweedFS ignores the prefix if StartAfter is outside it.
+    const start = startAfter?.startsWith(prefix) ? { StartAfter: this.#prefix + startAfter } : {};
     for await (const { Contents = [] } of this.#pages({ Prefix: this.#prefix + prefix, ...start })) {
       const files = Contents.map(({ Key = "", Size = 0 }) => ({
         name: Key.slice(this.#prefix.length),

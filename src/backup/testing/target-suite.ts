@@ -67,6 +67,16 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     assert.equal(await textOf(target, "b/one"), "b/one");
   });
 
+  it("keeps to the prefix if the scan starts before it", async () => {
+    const target = await fresh();
+    for (const name of ["a/entries-1", "b/entries-1", "b/snapshot-1", "c/entries-1"])
+      await create(target, name, name);
+    const names: string[] = [];
+    for await (const page of target.scan("b/entries-", { startAfter: "" }))
+      names.push(...page.map(({ name }) => name));
+    assert.deepEqual(names, ["b/entries-1"]);
+  });
+
   it("scans a directory in order and lists the directories", async () => {
     const target = await fresh();
     assert.deepEqual(await target.directories(), []);
