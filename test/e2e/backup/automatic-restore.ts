@@ -11,7 +11,8 @@ import { mustExec } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
 import { freePort } from "../../framework/ports.ts";
-import { type Report, until } from "../../framework/report.ts";
+import { type Report, retryUntilSuccess, until } from "../../framework/report.ts";
+import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import type { RestrictedTarget } from "./restricted-targets.ts";
 
 const bump = 1_000_000_000;
@@ -53,8 +54,8 @@ class Site {
   catalog = async () => readCatalog(await openTarget(this.target.name));
 
   /** Writes the key, and waits until the backup has it. */
-  async write(value: string): Promise<void> {
-    this.revision = await this.first.client.put("key", value);
+  async write(value: string, member = this.first): Promise<void> {
+    this.revision = await member.client.put("key", value);
     await until("the write is in the backup", async () =>
       (await this.catalog()).histories.some(({ windows }) => windows.at(-1)?.to.revision === this.revision),
     );
@@ -325,6 +326,27 @@ const others: Readonly<Record<string, Row>> = {
       await site.serves("two");
     },
   },
+  "a pair with a witness restores itself, adds a witness, and survives the loss of a member": {
+    size: 2,
+    async run(site) {
+      await using hub = await Cluster.start({ binary: site.binary, dir: join(site.dir, "hub"), size: 1 });
+      const isProtected = () => untilRedundant(site.cluster.members.map(({ clientPort }) => clientPort));
+      await site.cluster.stop();
+      site.settings = { ...site.settings, witness: `${hub.urls[0]}/witness/site` };
+      await site.start();
+      await isProtected();
+      // The first restore replays the entry that added the witness, and the second one starts beside a record of a solo leader.
+      for (const value of ["two", "three"]) {
+        await retryUntilSuccess("a write", () => site.write(value, site.cluster.members[1]));
+        await site.loseDisks();
+        await site.start();
+        await site.serves(value);
+        await isProtected();
+        await site.first.kill();
+      }
+      await retryUntilSuccess("a write", () => site.write("four", site.cluster.members[1]));
+    },
+  },
   "three members join a member that was restored by hand": {
     size: 3,
     settings: { "initial-cluster-state": "auto", "backup-on-empty": "wait" },
@@ -377,6 +399,6 @@ export async function checkAutomaticRestore(
       await site.write("one");
       await run(site).finally(() => site.target.restrict(undefined));
     };
-    await report.check(`automatic restore from ${kind}: ${name}`, check, 180_000);
+    await report.check(`automatic restore from ${kind}: ${name}`, check, 300_000);
   }
 }
