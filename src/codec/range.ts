@@ -2,19 +2,21 @@
  * RangeRequest, RangeResponse and RangeStreamResponse.
  *
  * A large response can be encoded while its rows are still being read. The output of `encodeHeader`, any
- * number of `encodeRangeRows` calls and `encodeRangeEnd`, concatenated in that order, is one RangeResponse.
+ * number of encoded `kvs` fields and `encodeRangeEnd`, concatenated in that order, is one RangeResponse.
  */
 
 import { noBytes } from "../lib/bytes.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
-import { rowsSize, writeRows } from "./key-value.ts";
+import { keyValueFieldSize, keyValueSize, rowsSize, writeKeyValueHead, writeRows } from "./key-value.ts";
 import type { EncodedRange, KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
 import {
+  bigFieldSize,
   boolFieldSize,
   checkFilled,
   lengthFieldSize,
   numberFieldSize,
+  writeBigField,
   writeBoolField,
   writeBytes,
   writeLength,
@@ -99,10 +101,13 @@ function writeRangeEnd(buffer: Uint8Array, at: number, end: RangeEnd): number {
   return writeNumberField(buffer, writeBoolField(buffer, at, 0x18, end.more), 0x20, end.count);
 }
 
-/** Encodes a batch of rows as one chunk of a response. */
-export function encodeRangeRows(kvs: readonly KeyValue[]): Uint8Array {
-  const buffer = new Uint8Array(rowsSize(kvs));
-  return checkFilled(buffer, writeRows(buffer, 0, kvsTag, kvs));
+/** Encodes one row as three chunks of a response. The second is the value itself, which must not be empty. */
+export function encodeRangeRow(kv: KeyValue): Uint8Array[] {
+  const lease = new Uint8Array(bigFieldSize(kv.lease));
+  const head = new Uint8Array(keyValueFieldSize(kv) - kv.value.length - lease.length);
+  const at = writeKeyValueHead(head, writeLength(head, 0, kvsTag, keyValueSize(kv)), kv);
+  writeBigField(lease, 0, 0x30, kv.lease);
+  return [checkFilled(head, writeLength(head, at, 0x2a, kv.value.length)), kv.value, lease];
 }
 
 /** Encodes the last chunk of a response. The chunk must be sent even if it is empty. */
@@ -112,7 +117,7 @@ export function encodeRangeEnd(end: RangeEnd): Uint8Array {
 }
 
 /**
- * Wraps the output of `encodeRangeRows` in a RangeStreamResponse. Used for every message of a stream except
+ * Wraps encoded `kvs` fields in a RangeStreamResponse. Used for every message of a stream except
  * the last.
  */
 export function encodeRangeStreamRows(rows: Uint8Array): Uint8Array {

@@ -15,12 +15,13 @@ import { encodePutResponse } from "./put.ts";
 import {
   encodeRangeEnd,
   encodeRangeResponse,
-  encodeRangeRows,
+  encodeRangeRow,
   encodeRangeStreamEnd,
   encodeRangeStreamRows,
 } from "./range.ts";
 import {
   encodedRange,
+  encodeRangeRows,
   plainDeleteRangeResponse,
   plainKeyValue,
   plainPutResponse,
@@ -87,6 +88,8 @@ describe("responses", () => {
       const bytes = toBinary(pb.RangeResponseSchema, message);
       const plain = plainRangeResponse(message);
       assert.deepEqual(encodeRangeResponse(fields, plain), bytes);
+      for (const kv of plain.kvs.filter(({ value }) => value.length > 0))
+        assert.deepEqual(join(encodeRangeRow(kv)), encodeRangeRows([kv]));
       const offset = random.below(plain.kvs.length + 1);
       const rows = [plain.kvs.slice(0, offset), plain.kvs.slice(offset)].map(encodeRangeRows);
       assert.deepEqual(join([encodeHeader(fields), ...rows, encodeRangeEnd(plain)]), bytes);

@@ -3,6 +3,7 @@
 import type { LeaseId } from "../../lib/ids.ts";
 import type * as pb from "../gen/etcdserverpb/rpc_pb.ts";
 import type * as mvccpb from "../gen/mvccpb/kv_pb.ts";
+import { rowsSize, writeRows } from "../key-value.ts";
 import type {
   Compare,
   DeleteRangeRequest,
@@ -18,7 +19,6 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../kv.ts";
-import { encodeRangeRows } from "../range.ts";
 
 export function plainKeyValue(kv: mvccpb.KeyValue): KeyValue {
   return {
@@ -105,6 +105,12 @@ export function plainRangeResponse(response: pb.RangeResponse): RangeResponse {
 
 export function plainPutResponse(response: pb.PutResponse): PutResponse {
   return { prevKv: response.prevKv && plainKeyValue(response.prevKv) };
+}
+
+export function encodeRangeRows(kvs: readonly KeyValue[]): Uint8Array {
+  const bytes = new Uint8Array(rowsSize(kvs));
+  writeRows(bytes, 0, 0x12, kvs);
+  return bytes;
 }
 
 export function encodedRange({ kvs, more, count }: RangeResponse): EncodedRange {

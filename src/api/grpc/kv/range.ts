@@ -7,7 +7,7 @@ import {
   decodeRangeRequest,
   encodeRangeEnd,
   encodeRangeResponse,
-  encodeRangeRows,
+  encodeRangeRow,
 } from "../../../codec/range.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
@@ -15,6 +15,7 @@ import type { RangeSize } from "../../../server/metrics/read-times.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../../state/auth/permission.ts";
 import { checkRange } from "../../../state/mvcc/check/check-request.ts";
+import { ownBytes } from "../../../state/mvcc/overlay/memtable.ts";
 import {
   type BatchOptions,
   defaultBatches,
@@ -31,8 +32,8 @@ import type { RpcServer } from "../rpc-server.ts";
 
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
-/** A get of a larger value is sent so that it can be read again. */
-const largeValueBytes = 128 * 1024;
+/** A get of a larger value, which does not fit into one frame, is sent without a copy and can be read again. */
+const largeValueBytes = 16 * 1024;
 /** A value of this size takes no more memory than the call that it completes. */
 const alwaysSentBytes = 1024;
 /** A request is kept for `rereadOf` after its memory has been released, so it must be small. */
@@ -139,10 +140,10 @@ class RangeCall {
   #respondLarge(kv: KeyValue): number {
     const server = this.#server;
     const [head, tail] = [encodeHeader(server.header()), encodeRangeEnd({ count: 1, more: false })];
-    const rows = encodeRangeRows([kv]);
+    const parts = [head, ...encodeRangeRow({ ...kv, value: ownBytes(kv.value) }), tail];
     const reread = rereadOf(server, this.#request, { head, tail, revision: server.store.revision });
-    this.#call.respondParts([head, rows, tail], reread);
-    return head.length + rows.length + tail.length;
+    this.#call.respondParts(parts, reread);
+    return parts.reduce((bytes, { length }) => bytes + length, 0);
   }
 
   #readRows(caller: Caller | undefined, failed: (error: EtcdError) => void, isLarge: boolean): void {

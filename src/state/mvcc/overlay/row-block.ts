@@ -3,6 +3,7 @@
 import { decodeKeyValue, versionSize, writeVersion } from "../../../codec/key-value.ts";
 import { Reader } from "../../../codec/protowire-read.ts";
 import { checkFilled, lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
+import { unclearedBytes } from "../../../lib/arena.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
@@ -39,7 +40,7 @@ export class RowBlock implements EncodedRows {
 
   /** Encodes live versions. */
   static of(rows: readonly Version[], hasValues = true, hasLeases = true): RowBlock {
-    const bytes = new Uint8Array(RowBlock.sizeOf(rows, hasValues, hasLeases));
+    const bytes = unclearedBytes(RowBlock.sizeOf(rows, hasValues, hasLeases));
     let at = 0;
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i]!;

@@ -8,7 +8,7 @@
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Arena } from "../../../lib/arena.ts";
+import { type Arena, unclearedBytes } from "../../../lib/arena.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
 import type { ValueDigest } from "../backend.ts";
@@ -82,7 +82,7 @@ export class ValueReader {
     if (typeof value !== "string") return value;
     const reference = parseReference(value);
     noteGarbage(reference.valueBytes);
-    const bytes = arena?.allocate(reference.valueBytes) ?? new Uint8Array(reference.valueBytes);
+    const bytes = arena?.allocate(reference.valueBytes) ?? unclearedBytes(reference.valueBytes);
     if (this.read(reference.extents, bytes) && crc32(bytes) === reference.crc32) return bytes;
     throw new BackendCorruptError(this.#path, `row ${seq} of log`, "a value fails its checksum");
   }
