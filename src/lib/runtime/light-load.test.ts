@@ -48,6 +48,10 @@ describe("shrinkUnderLightLoad", () => {
     const { state, run, stop } = start(false);
     await run(3, 10 * busyWork, 1_000);
     assert.equal(state.isSuspended, true);
+    await run(45, 50);
+    state.usedMiB += 1;
+    await run(45, 50);
+    assert.equal(state.discards, 2, "less garbage is tolerated");
     stop();
   });
 

@@ -13,8 +13,8 @@ const busyCpuFraction = 1 / 2;
 const collectEveryPolls = 4;
 /** Quiet polls before code is discarded. Load that recurs sooner keeps its code. */
 const discardAfterPolls = 40;
-/** Discarding blocks the event loop, so memory must have grown by this much since the last time, */
-const growthBytesMin = 4 * 1024 * 1024;
+/** Discarding also frees old garbage, but blocks the event loop. Memory must have grown by this much since the last time, */
+const growthBytesMin = { compiled: 4 * 1024 * 1024, interpreted: 1024 * 1024 };
 /** and the heap must be small enough for a short collection. Next to a larger one, code is negligible. */
 const heapBytesMax = 32 * 1024 * 1024;
 
@@ -75,7 +75,8 @@ export function shrinkUnderLightLoad(
     if (quietPolls % discardAfterPolls !== 0) return;
     const usedBytes = engine.anonymousBytes();
     baseBytes = Math.min(baseBytes, usedBytes);
-    if (usedBytes < baseBytes + growthBytesMin || engine.heapBytes() > heapBytesMax) return;
+    const growthBytes = growthBytesMin[mayCompile ? "compiled" : "interpreted"];
+    if (usedBytes < baseBytes + growthBytes || engine.heapBytes() > heapBytesMax) return;
     baseBytes = undefined;
     engine.discardCode();
   }
