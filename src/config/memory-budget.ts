@@ -59,6 +59,7 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     usableBytes - runtimeBytes,
     Math.min(usableBytes * sharedFractionMin, 32 * MiB),
   );
+  const mayCompile = limitBytes >= runtimeBytes;
   const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
   return {
     limitBytes,
@@ -74,8 +75,8 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
-    collectAboveBytes: Math.floor((usableBytes * 5) / 8),
-    mayCompile: limitBytes >= runtimeBytes,
+    collectAboveBytes: Math.floor(usableBytes * (mayCompile ? 5 / 8 : 1 / 2)),
+    mayCompile,
   };
 }
 
