@@ -9,6 +9,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { ClusterId, LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
+import { noteWork } from "../../lib/runtime/light-load.ts";
 import type { MemberVersions } from "../../lib/versions.ts";
 import { messageName } from "../../raft/message.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
@@ -362,7 +363,11 @@ export class PeerTransport implements Peers {
 
   #onMessages(messages: readonly Message[]): void {
     if (this.#isStopped) return;
-    for (const message of messages) if (this.#isForUs(message)) this.#member?.log.receive(message);
+    for (const message of messages) {
+      // An idle member exchanges other messages too.
+      if (message.type === MessageType.app || message.type === MessageType.appResp) noteWork(1);
+      if (this.#isForUs(message)) this.#member?.log.receive(message);
+    }
   }
 
   #isForUs(message: Message): boolean {
