@@ -31,7 +31,9 @@ export interface MemberMaintenanceOptions {
 
 /** Waits for `work`, but for at most a second. */
 export function withinOneSecond(clock: Clock, work: Promise<void>): Promise<void> {
-  return Promise.race([work, new Promise<void>((resolve) => clock.after(1000, resolve))]);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = clock.after(1000, resolve);
+  return Promise.race([work, promise]).finally(() => timer.cancel());
 }
 
 export class MemberMaintenance {
