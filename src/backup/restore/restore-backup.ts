@@ -3,7 +3,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
-import type { RaftIndex, Revision } from "../../lib/ids.ts";
+import { isWitnessId, type MemberId, type RaftIndex, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
@@ -17,7 +17,7 @@ import {
   type NewMemberOptions,
 } from "../../server/datadir/new-member.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
-import { membershipBuckets } from "../../state/membership/cluster.ts";
+import { membershipBuckets, removedRow } from "../../state/membership/cluster.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
@@ -136,7 +136,9 @@ export async function restoreStore(
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
     const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
-    const position = await finalizeBackend(backend, members, bumpRevision);
+    // The new cluster takes over the witness's location only if it has removed the witness whose record is there.
+    const witness = replay.witnessId === undefined ? [] : [removedRow(replay.witnessId)];
+    const position = await finalizeBackend(backend, [...members, ...witness], bumpRevision);
     const problem = reached.next
       ? undefined
       : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
@@ -194,7 +196,7 @@ async function importSnapshot(file: DatabaseFile, snapshot: SnapshotFile, dir: s
   await rm(file.path);
 }
 
-/** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
+/** Replaces the membership, except for removed witnesses, and resets all leases to their full TTL, as a snapshot restore does. */
 export async function finalizeBackend(
   backend: Backend,
   newMembers: readonly MetaChange[],
@@ -203,7 +205,8 @@ export async function finalizeBackend(
   const { members, removed } = membershipBuckets;
   const meta: MetaChange[] = [];
   for (const bucket of [members, removed]) {
-    for (const { key } of rowsOf(backend, bucket)) meta.push({ bucket, key, value: undefined });
+    for (const { key } of rowsOf(backend, bucket))
+      if (!isWitnessId(BigInt(`0x${key}`) as MemberId)) meta.push({ bucket, key, value: undefined });
   }
   meta.push(...newMembers);
   for (const { key, value } of rowsOf(backend, leaseBucket)) {

@@ -85,6 +85,11 @@ export class Replay implements EntrySource {
     return this.#hasExcludedEntry ? backend.position : store.position;
   }
 
+  /** The witness after all accepted entries, if there is one. */
+  get witnessId(): MemberId | undefined {
+    return this.#machine.cluster.witnessId;
+  }
+
   /**
    * Applies the next entry. If it returns a promise, await that before any other call.
    * @throws Error if the entry is out of sequence or cannot be applied, or if the store cannot be written.

@@ -46,6 +46,13 @@ export interface DowngradeInfo {
 const removesAll = ({ nodeId, context }: MemberChange): boolean =>
   nodeId === everyMember && context === departureContext;
 
+/** The row that records a removal. */
+export const removedRow = (id: MemberId): MetaChange => ({
+  bucket: membershipBuckets.removed,
+  key: formatId(id),
+  value: encodeUtf8("removed"),
+});
+
 /** The error of a request that the witness, or its absence, rules out. */
 export const witnessError = (message: string): EtcdError =>
   new EtcdError(GrpcCode.failedPrecondition, `etclite: ${message}`);
@@ -145,7 +152,7 @@ export class Cluster {
   }
 
   get hasRemovedMembers(): boolean {
-    return this.#removed.size > 0;
+    return [...this.#removed].some((id) => !isWitnessId(id));
   }
 
   isRemoved(id: MemberId): boolean {
@@ -256,11 +263,7 @@ export class Cluster {
       case ConfChangeType.removeNode: {
         this.#members.delete(nodeId);
         this.#removed.add(nodeId);
-        const { removed } = membershipBuckets;
-        return [
-          ...this.#rowsWith(nodeId),
-          { bucket: removed, key: formatId(nodeId), value: encodeUtf8("removed") },
-        ];
+        return [...this.#rowsWith(nodeId), removedRow(nodeId)];
       }
       case ConfChangeType.updateNode: {
         const { peerUrls } = memberFromJson(nodeId, change.context);
