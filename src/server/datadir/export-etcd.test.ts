@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { emptyConfState } from "../../codec/raftpb/entry.ts";
-import type { RaftIndex, Term } from "../../lib/ids.ts";
+import { newWitnessId, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
@@ -15,22 +15,30 @@ import { etcdMetadata } from "./testing/etcd-dir.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
+/** Exports a member without a hard state. */
+async function exportOf(name: string, voters: readonly bigint[]): Promise<void> {
+  const dataDir = join(dir, `${name}-etclite`);
+  const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
+  const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", `{"voters":[${voters}]}`);
+  await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
+  await backend.close();
+  const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
+  const contents = { metadata: etcdMetadata, snapshot, entries: [], hardState: undefined };
+  await createWal(join(dataDir, "member", "log"), contents);
+  await exportToEtcd({ dataDir, walDir: undefined, to: join(dir, name) }, silentLogger);
+}
+
 describe("an export to etcd", () => {
   it("is marked as incomplete if it fails", async () => {
-    const dataDir = join(dir, "etclite");
-    const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
-    const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
-    await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
-    await backend.close();
     // The missing hard state is detected only after the database has been written.
-    const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
-    const contents = { metadata: etcdMetadata, snapshot, entries: [], hardState: undefined };
-    await createWal(join(dataDir, "member", "log"), contents);
+    await assert.rejects(exportOf("etcds", [42n]), /has no hard state/);
     const to = join(dir, "etcds");
-    const exporting = exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
-    await assert.rejects(exporting, /has no hard state/);
     // etcd fails on this file, and would start empty without it.
     assert.match(readFileSync(join(to, "member", "snap", "db"), "utf8"), /data directory is incomplete/);
     assert.deepEqual(readdirSync(join(to, "member.exporting")), ["lock"]);
+  });
+
+  it("is rejected while the cluster has a witness", async () => {
+    await assert.rejects(exportOf("pair", [42n, 43n, newWitnessId(1n)]), /ctl witness remove/);
   });
 });

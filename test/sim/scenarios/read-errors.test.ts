@@ -9,7 +9,7 @@ import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
 /** Starts a cluster with the keys k0 to k2 in its stores and empty caches. `left` receives the members that stop. */
-async function started(size: number, isAuto: boolean) {
+async function started(size: number, isAuto: boolean, hasWitness = false) {
   const left: SimMember[] = [];
   const onFatal = (member: SimMember, error: Error) => {
     if (!(error instanceof CorruptionError)) cluster.fatal.push({ member, error });
@@ -21,7 +21,7 @@ async function started(size: number, isAuto: boolean) {
     member.loseData(error);
     member.start();
   };
-  const cluster = new SimCluster({ seed: 5, size, isAuto, hooks: { onFatal } });
+  const cluster = new SimCluster({ seed: 5, size, isAuto, hasWitness, hooks: { onFatal } });
   const client = new ClusterClient(cluster);
   cluster.startAll();
   await cluster.until("a leader", () => cluster.leader !== undefined);
@@ -69,6 +69,30 @@ describe("reads that fail on every member", () => {
       assert.equal((await client.call(member, "range", { key: bytesOf("k1") })).kvs[0]!.version, 2n);
     });
   }
+});
+
+describe("with auto and a witness, corruption", () => {
+  it("of the leader is healed", async () => {
+    const { cluster, left, detect, assertHealed } = await started(2, true, true);
+    const victim = cluster.leader!;
+    await detect(victim, "k0");
+    await assertHealed();
+    assert.deepEqual(left, [victim]);
+  });
+
+  it("of a solo leader is healed only after its peer has every write", async () => {
+    const { cluster, client, left, detect, assertHealed } = await started(2, true, true);
+    const victim = cluster.leader!;
+    const peer = cluster.members.find((member) => member !== victim)!;
+    peer.crash("power");
+    await client.put(victim, "solo", "1");
+    await detect(victim, "k0");
+    await cluster.run(30_000);
+    assert.deepEqual(left, []);
+    peer.start();
+    await assertHealed();
+    assert.equal(await client.get(victim, "solo"), "1");
+  });
 });
 
 describe("with auto, corruption of different rows", () => {

@@ -308,6 +308,35 @@ describe("a pair with a witness", () => {
     });
   }
 
+  it("does not let a member that is being removed lock its peer out", async () => {
+    const { pair, cluster, leader, follower } = await started();
+    await cluster.run(5_000);
+    const { lastIndex } = follower.node!;
+    logOf(leader)
+      .reconfiguration.remove(follower.id!)
+      .catch(() => {});
+    while (follower.node!.lastIndex === lastIndex) await cluster.run(0.1);
+    leader.crash("kill");
+    await cluster.run(4_000);
+    follower.crash("power");
+    leader.start();
+    assert.ok((await pair.pauseMs(leader)) < 3_000);
+  });
+
+  it("does not elect a solo leader that has lost its WAL's tail, and keeps what its store has", async () => {
+    const { pair, cluster, client, leader, follower } = await solo();
+    leader.keepImage();
+    await client.put(leader, "a", "3");
+    await cluster.run(1_000);
+    leader.crash("kill");
+    leader.rollBackWal();
+    leader.start();
+    assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
+    follower.start();
+    await pair.redundant();
+    assert.equal(await client.get(follower, "a"), "3");
+  });
+
   it("waits for an operator when the solo leader's disk is lost", async () => {
     const { pair, cluster, leader, follower } = await solo(true);
     leader.crash("power");
