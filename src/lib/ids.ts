@@ -23,7 +23,7 @@ export const noLease = 0n as LeaseId;
 /** No member; `None` in etcd's raft library. */
 export const noMember = 0n as MemberId;
 
-/** The upper half of a witness's ID ("witn"). Raft's configuration holds only IDs, so the ID itself says that a voter is a witness. */
+/** The upper half of a witness's ID ("witn"). Raft's configuration holds only IDs, so the ID itself marks a voter as a witness. */
 const witnessPrefix = 0x7769_746en;
 export const isWitnessId = (id: MemberId): boolean => id >> 32n === witnessPrefix;
 export const newWitnessId = (random: bigint): MemberId =>

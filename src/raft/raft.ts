@@ -79,7 +79,7 @@ export class Raft {
   /** Ticks for which a write has been in flight without any completing. */
   writeTicks = 0;
   /** Whether a pre-vote from the witness is awaited. */
-  hasAskedWitness = false;
+  awaitsWitness = false;
   /** Whether the server is shutting down, so that a solo term would lock the peer out. */
   isStopping = false;
   /** When this member was last solo, and how many solo terms have closely followed the one before. */
@@ -205,7 +205,7 @@ export class Raft {
     this.resetElectionTimeout();
     this.leadTransferee = noMember;
     this.leavingTicks = 0;
-    this.hasAskedWitness = false;
+    this.awaitsWitness = false;
     this.pendingConfIndex = 0 as RaftIndex;
     this.uncommittedBytes = 0;
     this.readOnly = new ReadOnly();

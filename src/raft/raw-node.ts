@@ -29,7 +29,7 @@ import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 import { oldestNeededIndex, trimLog } from "./trim-log.ts";
-import { askPeerToGoSolo } from "./witness.ts";
+import { sendGoSolo } from "./witness.ts";
 
 /** The reason why a ReadIndex request was rejected. */
 export type ReadRejection = "no leader" | "too many pending reads";
@@ -285,7 +285,7 @@ export class RawNode {
   /** Call before a shutdown if there is a witness. The peer goes solo, and this member no longer does. */
   prepareToStop(): void {
     this.raft.isStopping = true;
-    askPeerToGoSolo(this.raft);
+    sendGoSolo(this.raft);
   }
 
   /** Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore alive. */

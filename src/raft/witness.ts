@@ -12,7 +12,7 @@ import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower } from "./roles.ts";
 import type { Progress } from "./tracker/progress.ts";
 
-/** The context of a MsgTimeoutNow that asks for an election through the witness. */
+/** The context of a MsgTimeoutNow that requests an election through the witness. */
 const soloContext = Uint8Array.of(0x53);
 /** How long a pre-candidate waits for its peer. */
 const peerFirstTicks = 3;
@@ -47,14 +47,14 @@ function sendToWitness(raft: Raft, type: MessageType, term: number): void {
 }
 
 /** Requests a pre-vote. The role does not change, so a witness that is unreachable or rejects the request disturbs nothing. */
-function askWitness(raft: Raft): void {
+function requestPreVote(raft: Raft): void {
   if (raft.tracker.isSolo || !mayGoSolo(raft)) return;
-  raft.hasAskedWitness = true;
+  raft.awaitsWitness = true;
   sendToWitness(raft, MessageType.preVote, raft.term + 1);
 }
 
-/** Tells the peer not to wait for its timeout, because this member is about to be of no use to it. */
-export function askPeerToGoSolo(raft: Raft): void {
+/** Notifies the peer that it need not wait for its timeout, because this member is about to be of no use to it. */
+export function sendGoSolo(raft: Raft): void {
   const to = peerOf(raft);
   if (to !== undefined) raft.send({ type: MessageType.timeoutNow, to, context: soloContext });
 }
@@ -62,10 +62,10 @@ export function askPeerToGoSolo(raft: Raft): void {
 /** Handles a message that is not from an earlier term. Returns false if it has nothing to do with the witness. */
 export function stepWitness(raft: Raft, { type, from, term, reject, context }: Message): boolean {
   if (type === MessageType.timeoutNow && (sameBytes(context, soloContext) || peerOf(raft) === undefined))
-    askWitness(raft);
+    requestPreVote(raft);
   else if (from !== raft.tracker.witness) return false;
   else if (type === MessageType.preVoteResp) {
-    if (raft.hasAskedWitness && term === raft.term + 1 && mayGoSolo(raft)) campaignSolo(raft);
+    if (raft.awaitsWitness && term === raft.term + 1 && mayGoSolo(raft)) campaignSolo(raft);
   } else if (raft.role === "candidate") {
     if (reject) becomeFollower(raft, raft.term, noMember);
     else leadSolo(raft);
@@ -96,11 +96,11 @@ export function tickWitness(raft: Raft): void {
   const { config, tracker, log } = raft;
   const { electionTicks } = config;
   if (raft.role === "preCandidate" && raft.electionElapsed === Math.min(peerFirstTicks, electionTicks - 1))
-    askWitness(raft);
+    requestPreVote(raft);
   if (raft.role !== "leader") return;
   const peer = tracker.progress.get(peerOf(raft) ?? noMember);
   if (peer === undefined) {
-    if (raft.electionElapsed === 1) askWitness(raft);
+    if (raft.electionElapsed === 1) requestPreVote(raft);
     return;
   }
   timePeer(raft, peer);
@@ -114,11 +114,11 @@ export function tickWitness(raft: Raft): void {
     hup(raft, "transfer");
   } else if (raft.isStalled) {
     // If both disks are stalled, nothing would be gained.
-    if (peer.match > log.stable && raft.writeTicks % electionTicks === 0) askPeerToGoSolo(raft);
+    if (peer.match > log.stable && raft.writeTicks % electionTicks === 0) sendGoSolo(raft);
   } else {
     // Rule 3.
     const stuckTicks = Math.max(peer.silentTicks, peer.stillTicks);
-    if (stuckTicks > 0 && stuckTicks % electionTicks === 0) askWitness(raft);
+    if (stuckTicks > 0 && stuckTicks % electionTicks === 0) requestPreVote(raft);
   }
 }
 

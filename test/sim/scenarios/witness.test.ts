@@ -330,8 +330,10 @@ describe("a pair with a witness", () => {
     await cluster.run(1_000);
     leader.crash("kill");
     leader.rollBackWal();
+    const { record } = cluster.witness!;
     leader.start();
     assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
+    assert.deepEqual(cluster.witness!.record, record);
     follower.start();
     await pair.redundant();
     assert.equal(await client.get(follower, "a"), "3");

@@ -1,6 +1,6 @@
 /** The witness's record, the store that holds it, and what a member reports about both. */
 
-/** The witness's whole state. IDs are hexadecimal, as in `member list`. The store holds it as JSON. */
+/** The witness's complete state. IDs are hexadecimal, as in `member list`. The store holds it as JSON. */
 export interface WitnessRecord {
   /** The witness's ID among Raft's voters. It is random and never reused. */
   readonly id: string;

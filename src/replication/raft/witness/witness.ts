@@ -25,6 +25,14 @@ export interface WitnessOptions extends RaftEnvironment {
   readonly changes: () => { changeWitness(change: "add" | "remove", id: MemberId): Promise<unknown> };
 }
 
+const unknownView = {
+  location: undefined,
+  record: undefined,
+  isReachable: false,
+  isSolo: false,
+  canTakeOver: false,
+};
+
 const parseId = (text: string) => BigInt(`0x${text}`) as MemberId;
 
 export class Witness implements WitnessControl {
@@ -188,8 +196,8 @@ export class Witness implements WitnessControl {
   }
 
   get #recordProblem(): string | undefined {
-    const isOurs = this.#register?.record?.id === formatId(this.#options.cluster.witnessId!);
-    if (isOurs || this.#storeProblem) return this.#storeProblem;
+    const isCurrent = this.#register?.record?.id === formatId(this.#options.cluster.witnessId!);
+    if (isCurrent || this.#storeProblem) return this.#storeProblem;
     return (
       "the witness's record was deleted or overwritten, and grants nothing. It is replaced once both members run with the same --witness. " +
       "If the peer is gone for good, restart this member with --force-new-cluster"
@@ -214,13 +222,10 @@ export class Witness implements WitnessControl {
   async #inspectPeer(peer: Member): Promise<WitnessStatus> {
     const unknown = (problem: string): WitnessStatus => ({
       ...this.status,
-      ...{
-        memberId: formatId(peer.id),
-        name: peer.name || formatId(peer.id),
-        location: undefined,
-        record: undefined,
-      },
-      ...{ isReachable: false, isSolo: false, canTakeOver: false, problem },
+      ...unknownView,
+      memberId: formatId(peer.id),
+      name: peer.name || formatId(peer.id),
+      problem,
     });
     return this.#options.peers.witnessStatus(peer).then(
       (status) => status ?? unknown("it runs etcd or an earlier etclite: upgrade it"),
