@@ -59,7 +59,6 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     usableBytes - runtimeBytes,
     Math.min(usableBytes * sharedFractionMin, 32 * MiB),
   );
-  const mayCompile = limitBytes >= runtimeBytes;
   const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
   return {
     limitBytes,
@@ -75,8 +74,8 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
-    collectAboveBytes: Math.floor(usableBytes * (mayCompile ? 5 / 8 : 1 / 2)),
-    mayCompile,
+    collectAboveBytes: Math.floor((usableBytes * 5) / 8),
+    mayCompile: limitBytes >= runtimeBytes,
   };
 }
 
