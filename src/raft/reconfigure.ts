@@ -21,7 +21,9 @@ import { becomeFollower } from "./roles.ts";
 export function applyConfChange(raft: Raft, change: ConfChange | ConfChangeV2): ConfState {
   const { tracker, log } = raft;
   const config = applyChange(tracker.config, change);
+  const { witness } = tracker;
   tracker.reconfigure(config, log.last);
+  if (tracker.witness !== witness) raft.resetElectionTimeout();
   raft.config.logger.info(`${raft.name} switched to configuration ${describeConfig(config)}`);
   // The campaign started under the old configuration, and this member may no longer be eligible.
   if (raft.role === "candidate" || raft.role === "preCandidate") becomeFollower(raft, raft.term, noMember);

@@ -99,12 +99,12 @@ const failures: Record<string, (victim: SimMember, other: SimMember, cluster: Si
 describe("a pair with a witness", () => {
   for (const [failure, inject] of Object.entries(failures)) {
     for (const role of ["leader", "follower"] as const) {
-      it(`resumes writes within 2.5 s when the ${role} ${failure}, and becomes redundant again`, async () => {
+      it(`resumes writes within 2 s when the ${role} ${failure}, and becomes redundant again`, async () => {
         const { pair, cluster, client, witness, leader, follower } = await started(failure.length);
         const [victim, other] = role === "leader" ? [leader, follower] : [follower, leader];
         inject(victim, other, cluster);
         const pauseMs = await pair.pauseMs(other);
-        assert.ok(pauseMs < 2_500, `${pauseMs} ms`);
+        assert.ok(pauseMs < 2_000, `${pauseMs} ms`);
         assert.equal(await client.get(other, "a"), "1");
         await client.put(other, "a", "2");
         cluster.network.heal();
@@ -171,6 +171,14 @@ describe("a pair with a witness", () => {
     await cluster.run(65_000);
     assert.equal(witness.requests, requests);
     assert.equal((await client.call(leader, "memberList", {})).members.length, 2);
+  });
+
+  it("notices soon that the witness is reachable again", async () => {
+    const { cluster, client, witness, follower } = await started();
+    witness.cutOff.add(follower);
+    assert.equal((await client.wait(witnessOf(follower).inspectHere())).isReachable, false);
+    witness.cutOff.clear();
+    await cluster.until("a successful read", () => witnessOf(follower).status.isReachable, 10_000);
   });
 
   it("keeps a stale member from serving, and says why", async () => {

@@ -177,7 +177,8 @@ export class Witness implements WitnessControl {
     if (this.#isChecking) return;
     // A peer that has restarted may have `--witness` now.
     const others = this.#peers.map(({ id }) => witnessId ?? peers.activeSinceMs(id));
-    const basis = [witnessId, node.lastTerm, this.#register?.record?.id, ...others].join();
+    const { record, error } = this.#register ?? {};
+    const basis = [witnessId, node.lastTerm, record?.id, error === undefined, ...others].join();
     if (basis !== this.#checked) this.#retryMs = retryMinMs;
     else if (nowMs < this.#checkAtMs) return;
     this.#checked = basis;
