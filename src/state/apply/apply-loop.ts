@@ -17,6 +17,9 @@ import type { ApplyTimer } from "./apply-timer.ts";
 /** Default number of short entries applied between two clock reads. */
 const defaultEntriesPerClockCheck = 32;
 
+/** A large entry, such as a transaction of many puts, counts as much work as many small ones. */
+const entryBytesPerWork = 2048;
+
 export interface ApplyLoopOptions {
   readonly clock: Clock;
   readonly applier: Pick<Applier, "apply">;
@@ -61,7 +64,7 @@ export class ApplyLoop {
   /** Queues committed entries and applies as many as fit in the time budget of this event-loop iteration. */
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
-    noteWork(entries.length);
+    for (const { data } of entries) noteWork(1 + data.length / entryBytesPerWork);
     this.#batches.push(entries as Entry[]);
     if (!this.#scheduled && !this.#running) this.#run();
   }
