@@ -86,7 +86,7 @@ class IgnoresItsLoss extends RawNode {
 const acksBeforeSync: InjectedBug = {
   name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 34,
+  firstSeed: 45,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {
@@ -174,7 +174,7 @@ const followersEndLeases: InjectedBug = {
 /** Evaluates a transaction without reads or writes on local data, without a read index. */
 const comparesLocally: InjectedBug = {
   name: "stale compares",
-  firstSeed: 2,
+  firstSeed: 5,
   found: /linearizable.*compare at depth/,
   faults: ["partition", "isolate leader"],
   onServer: (server, member) => {
@@ -213,7 +213,7 @@ class AppliesBeforeCommit extends RawNode {
 export const bugs: readonly InjectedBug[] = [
   {
     name: "vote with a lost WAL tail",
-    firstSeed: 57,
+    firstSeed: 58,
     size: 3,
     losesTails: true,
     faults: ["isolate leader"],
@@ -246,7 +246,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "commit without a quorum",
     found: /state machine safety|durable|linearizable/,
-    firstSeed: 6,
+    firstSeed: 8,
     faults: ["isolate leader", "partition"],
     nodeClass: AppliesBeforeCommit,
   },
