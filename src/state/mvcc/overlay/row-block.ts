@@ -17,7 +17,7 @@ export interface EncodedRows {
   readonly bytes: Uint8Array;
 }
 
-type Deletion = { readonly key: BinaryKey; readonly version: 0 };
+export type Deletion = { readonly key: BinaryKey; readonly version: 0 };
 
 export class RowBlock implements EncodedRows {
   readonly rows: number;
@@ -55,8 +55,13 @@ export class RowBlock implements EncodedRows {
     return binarySearch(this.rows, (row) => this.#keyOf(row) >= key);
   }
 
-  /** Returns the encoded rows as a view into this block, without copying. */
-  slice(fromRow: number, toRow: number): Uint8Array {
+  /** Returns encoded rows for a response. A small part is copied, because no budget counts the rest of a replaced block. */
+  part(fromRow: number, toRow: number): Uint8Array {
+    const view = this.#view(fromRow, toRow);
+    return 4 * view.length < this.bytes.length ? view.slice() : view;
+  }
+
+  #view(fromRow: number, toRow: number): Uint8Array {
     return this.bytes.subarray(this.#startOf(fromRow), this.#startOf(toRow));
   }
 
@@ -67,12 +72,12 @@ export class RowBlock implements EncodedRows {
     let next = 0;
     for (const change of changes) {
       const row = this.rowAt(change.key);
-      parts.push(this.slice(next, row));
+      parts.push(this.#view(next, row));
       if ("value" in change && change.version !== 0) parts.push(RowBlock.of([change]).bytes);
       next = row < this.rows && this.#keyOf(row) === change.key ? row + 1 : row;
       rows += (change.version === 0 ? 0 : 1) - (next - row);
     }
-    parts.push(this.slice(next, this.rows));
+    parts.push(this.#view(next, this.rows));
     return new RowBlock(rows, concatBytes(parts));
   }
 

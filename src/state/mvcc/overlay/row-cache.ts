@@ -11,7 +11,7 @@ import type { Revision } from "../../../lib/ids.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { ownBytes, versionOverheadBytes } from "./memtable.ts";
-import type { RowBlock } from "./row-block.ts";
+import type { Deletion, RowBlock } from "./row-block.ts";
 
 /** Memory used by a block in addition to its rows: objects, and the first and last key. */
 const blockOverheadBytes = 600;
@@ -45,6 +45,11 @@ interface Entry {
   bytes: number;
   /** The block was read since the last eviction pass. */
   used: boolean;
+}
+
+interface View {
+  readonly revision: Revision;
+  versionAt(key: BinaryKey): Version | undefined;
 }
 
 /** The result of a lookup at a key. */
@@ -111,20 +116,16 @@ export class RowCache {
   }
 
   /** Looks up the rows from `key` onward at the revision of `view`. */
-  find(
-    key: BinaryKey,
-    view: { readonly revision: Revision; versionAt(key: BinaryKey): Version | undefined },
-  ): CachedRows {
+  find(key: BinaryKey, view: View): CachedRows {
     const entry = this.#entryOf(key);
     if (entry === undefined) return { block: undefined, to: this.#entries.nextHigherKey(key) };
     const { from, to } = entry;
     const later = entry.changed > view.revision ? this.#keysChanged(entry, view.revision) : [];
-    if (later === undefined) return { block: undefined, to };
+    const earlier = later && versionsAt(view, later);
+    if (earlier === undefined) return { block: undefined, to };
     if (entry.changes.size > 0) this.#applyChanges(entry);
     entry.used = true;
-    if (later.length === 0) return { block: entry.block, from, to };
-    const earlier = later.map((key) => view.versionAt(key) ?? { key, version: 0 as const });
-    return { block: entry.block.with(earlier), from, to };
+    return { block: earlier.length === 0 ? entry.block : entry.block.with(earlier), from, to };
   }
 
   /**
@@ -233,6 +234,19 @@ export class RowCache {
     this.#bytes += bytes - entry.bytes;
     entry.bytes = bytes;
   }
+}
+
+/** Returns the state of `keys` in `view`, or undefined if that is too much to read in one step. */
+function versionsAt(view: View, keys: readonly BinaryKey[]): (Version | Deletion)[] | undefined {
+  const versions: (Version | Deletion)[] = [];
+  let bytes = 0;
+  for (const key of keys) {
+    const version = view.versionAt(key);
+    bytes += key.length + (version?.value.length ?? 0);
+    if (bytes > grownBytesMax) return undefined;
+    versions.push(version ?? { key, version: 0 });
+  }
+  return versions;
 }
 
 const bytesOf = (block: RowBlock): number =>

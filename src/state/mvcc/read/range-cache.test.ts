@@ -81,6 +81,24 @@ describe("a range of many keys", () => {
     assert.deepEqual([again.scans, again.kvs], [0, kvs]);
   });
 
+  it("is scanned for an earlier revision, if undoing the changes would copy many large values", () => {
+    const { store, put, read } = filled(50, 10_000_000);
+    read("k", "l");
+    for (let i = 0; i < 50; i++) put(name(i), "x".repeat(50_000));
+    const { revision } = store;
+    for (let i = 0; i < 50; i++) put(name(i));
+    const { kvs, scans } = read("k", "l", { revision, limit: 1 });
+    assert.deepEqual([kvs[0]!.value.length, scans > 0], [50_000, true]);
+  });
+
+  it("retains little more memory than the rows that it returns", () => {
+    const { store, put } = filled(600, 10_000_000);
+    const { revision } = finish(store.range(rangeRequest("k", "l")));
+    put(name(1));
+    const [row] = finish(store.range(rangeRequest("k", "l", { revision, limit: 1 }))).batches;
+    assert.ok(row!.buffer.byteLength < 1000, `${row!.buffer.byteLength} bytes`);
+  });
+
   it("keeps the cache within its limit, and still gets hits on ranges larger than the cache", () => {
     const { store, read } = filled(600, 60_000);
     const cold = read("k", "l").scans;

@@ -241,7 +241,7 @@ function* throughCache(
       const { block } = found;
       const first = from === found.from ? 0 : block.rowAt(from);
       const end = Math.min(to === found.to ? block.rows : block.rowAt(to!), first + limit - rows);
-      if (end > first) yield { rows: end - first, bytes: block.slice(first, end) };
+      if (end > first) yield { rows: end - first, bytes: block.part(first, end) };
       rows += end - first;
       // The cache may have had to undo later changes.
       if (view.revision < view.layers.revision) yield;
