@@ -131,7 +131,7 @@ export interface EventRun {
 }
 
 /** From this size on, a view of a value costs less than a copy. */
-const sharedValueBytesMin = 2048;
+export const sharedValueBytesMin = 2048;
 
 /**
  * Encodes events into one buffer. A value of at least `sharedBytesMin` bytes is not copied: it becomes a part

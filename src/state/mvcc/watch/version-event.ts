@@ -1,9 +1,10 @@
 /** A version as an event. All watchers of its key share it, so the previous value is read once. */
 
 import type { KeyValue } from "../../../codec/kv.ts";
+import { sharedValueBytesMin } from "../../../codec/watch.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { CorruptVersion, Version } from "../../../storage/backend/backend.ts";
-import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/memtable.ts";
+import { keyBytesOf, OverlayVersion, ownBytes, toKeyValue } from "../overlay/memtable.ts";
 import type { StoreEvent } from "../types.ts";
 import type { WatchSource } from "./types.ts";
 
@@ -36,7 +37,7 @@ export class VersionEvent implements StoreEvent {
   get kv(): KeyValue {
     const { corruption } = this.#version as Partial<CorruptVersion>;
     if (corruption !== undefined) throw corruption;
-    this.#kv ??= toKeyValue(this.#version, keyBytesOf(this.#version));
+    this.#kv ??= withOwnValue(toKeyValue(this.#version, keyBytesOf(this.#version)));
     return this.#kv;
   }
 
@@ -45,7 +46,10 @@ export class VersionEvent implements StoreEvent {
    * transaction.
    */
   get prevKv(): KeyValue | undefined {
-    if (this.#prevKv === null) this.#prevKv = this.#readPrevKv();
+    if (this.#prevKv === null) {
+      const prevKv = this.#readPrevKv();
+      this.#prevKv = prevKv && withOwnValue(prevKv);
+    }
     return this.#prevKv;
   }
 
@@ -60,4 +64,10 @@ export class VersionEvent implements StoreEvent {
     }
     return this.#source.keyValueAt(key, (modRevision - 1) as Revision, version);
   }
+}
+
+/** A value can wait in the send queue of a slow client, which is not charged for the rest of a buffer that the memtable shares. */
+function withOwnValue(kv: KeyValue): KeyValue {
+  const value = kv.value.length < sharedValueBytesMin ? kv.value : ownBytes(kv.value);
+  return value === kv.value ? kv : { ...kv, value };
 }

@@ -169,6 +169,18 @@ describe("events", () => {
     assert.deepEqual(sink.take().sort(), ["0: 4 [delete a@4]", "1: 4 [delete a@4]", "3: 4 [delete a@4]"]);
   });
 
+  it("do not retain the buffer that their values arrived in", () => {
+    const { watch, store, next, sink, deliver } = setUp();
+    watch("a", "", { prevKv: true });
+    const buffer = new Uint8Array(100_000);
+    for (let at = 1; at < 90_000; at += 3000)
+      store.applyPut(putRequest("a", "", { value: buffer.subarray(at, at + 3000) }), next(), term);
+    deliver();
+    const events = sink.received.flatMap((one) => (one.kind === "events" ? one.events : []));
+    const { kv, prevKv } = events.at(-1)!;
+    assert.deepEqual([kv.value.buffer.byteLength, prevKv!.value.buffer.byteLength], [3000, 3000]);
+  });
+
   it("of several revisions may share a batch, and those of one revision always do", () => {
     const { watch, put, txn, sink, deliver } = setUp();
     watch("a", "c");
