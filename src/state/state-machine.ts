@@ -183,6 +183,7 @@ export class StateMachine {
       applyConfChange: (change) => this.#source!.applyConfChange(change),
       onMembershipChange: () => this.#source!.membershipChanged?.(),
       onLeaderEntry: (term) => this.#source!.leaderEntryApplied?.(term),
+      beforeCompaction: () => this.#watches.deliverDelayed(),
       onCompaction: (revision, previous) => {
         if (!settings.isOffline) this.#storage.hashes.scheduled(revision, previous);
       },

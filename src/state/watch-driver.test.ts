@@ -66,6 +66,24 @@ describe("Watch delivery", () => {
     isOver = true;
   });
 
+  it("sends the events that a pause has held back before a compaction could cancel their watchers", async () => {
+    for (const isOneBatch of [false, true]) {
+      const test = await start();
+      const { sink } = watch(test, 200);
+      sink.pause = () => {};
+      await test.put("a", "pauses the stream");
+      const puts = Promise.all([test.put("a", "1"), test.put("a", "2")]);
+      if (!isOneBatch) await puts;
+      await test.propose(requestKinds.compaction, Uint8Array.of(0x08, 4), { revision: 4, physical: false });
+      const revisions = () =>
+        sink.received.flatMap<unknown>((one) =>
+          one.id !== 199n ? [] : one.kind === "events" ? one.events.map((e) => e.modRevision) : [one.kind],
+        );
+      await iterationsUntil(test, () => revisions().length === 3);
+      assert.deepEqual(revisions(), [2, 3, 4]);
+    }
+  });
+
   it("slows writers so that events follow their acknowledgements closely", async () => {
     const test = await start();
     const { sink } = watch(test, 500);

@@ -8,6 +8,7 @@
 
 import { toError } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
+import type { Steps } from "../lib/steps.ts";
 import type { WatchHub } from "./mvcc/watch/watch-hub.ts";
 
 /** Time that synced watchers get in an iteration even if other work has used up its budget. */
@@ -23,6 +24,8 @@ const groupSizeMin = 16;
 const holdMaxMs = 100;
 /** Proposals admitted per revision that recovering watchers advance. Below 1, so that they catch up. */
 const recoveryPace = 0.5;
+/** How long a compaction waits for watchers that a pause has delayed. They may share a cursor with a long replay. */
+const compactionDelayMaxMs = 500;
 
 export interface WatchDriverOptions {
   readonly hub: WatchHub;
@@ -82,6 +85,16 @@ export class WatchDriver {
     const count = Math.max(1, Math.floor(Math.min(recovery.credit, this.#groupSize)));
     recovery.credit = Math.max(0, recovery.credit - Math.min(count, waiting));
     return count;
+  }
+
+  /** Delivers the events that pauses have held back. Run it directly before a compaction, which would cancel their watchers. */
+  *deliverDelayed(): Steps<void> {
+    const { hub, clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + compactionDelayMaxMs;
+    while (hub.endPauses() && !this.#hasFailed && clock.monotonicMs() < deadlineMs) {
+      this.#run(true);
+      yield;
+    }
   }
 
   #schedule(): void {

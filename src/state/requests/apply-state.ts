@@ -2,6 +2,7 @@
 
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Steps } from "../../lib/steps.ts";
 import type { AuthState } from "../auth/auth-state.ts";
 import type { TokenGrant } from "../auth/caller.ts";
 import type { Lessor } from "../lease/lessor.ts";
@@ -36,6 +37,8 @@ export interface ApplyState extends MembershipState {
    * that have space, but the client receives ErrNoSpace.
    */
   readonly hasSpaceFor: (bytes: number) => boolean;
+  /** Runs directly before a compaction is applied. It changes no replicated state. */
+  readonly beforeCompaction: () => Steps<void>;
   /** Called when a compaction is applied, before the compacted versions are physically deleted. */
   readonly onCompaction: (revision: Revision, previous: Revision) => void;
   /** Called when the revision has jumped past all history, so that no watcher can continue. */

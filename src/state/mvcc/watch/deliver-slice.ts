@@ -55,6 +55,8 @@ export interface SliceDelivery {
   readonly cancel: (watcher: StoreWatcher, error: BackendCorruptError) => void;
   /** Cancels a watcher as if the history before `revision` were compacted. */
   readonly compacted: (watcher: StoreWatcher, revision: Revision) => void;
+  /** Whether the revisions that a paused stream would miss can be read later. */
+  readonly mayPause: () => boolean;
   /** Receives the number of events that a watcher was sent. */
   readonly sent: (events: number) => void;
 }
@@ -110,7 +112,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
       yield;
     }
   }
-  if (cursor.position >= lastRevision) pauseCrowded(loads, revisions);
+  if (cursor.position >= lastRevision && delivery.mayPause()) pauseCrowded(loads, revisions);
 }
 
 /** Whether etcd would not have kept a watcher synced. A few large values fill a stream, but not etcd's queue. */
@@ -126,6 +128,7 @@ function pauseCrowded(loads: ReadonlyMap<WatcherStream, StreamLoad>, revisions: 
     // A progress request is served only while all watchers of its stream are synced.
     if (!stream.isCrowded || stream.full || stream.progressWanted || !stream.sink.pause) continue;
     stream.full = true;
+    stream.isPaused = true;
     // 1 ms for each response per revision that combining saves.
     const savedPerRevision = (responses - watchers) / revisions;
     stream.sink.pause(Math.min(Math.max(savedPerRevision, pauseMs.min), pauseMs.max));

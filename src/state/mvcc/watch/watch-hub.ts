@@ -43,6 +43,8 @@ export class WatchHub implements StreamOwner {
   readonly #catchUps = new CatchUps();
   /** Streams that are due a progress notification. */
   readonly #progressPending = new Set<WatcherStream>();
+  /** Watchers that are unsynced only because their stream was paused. */
+  readonly #delayed = new Set<StoreWatcher>();
   #lagging = 0;
   #events = 0;
 
@@ -154,6 +156,12 @@ export class WatchHub implements StreamOwner {
     return cursor.isRecovering ? cursor.delivered - before : 0;
   }
 
+  /** Ends all pauses. Returns true while a watcher is behind because of one, so that a compaction could cancel it. */
+  endPauses(): boolean {
+    for (const stream of this.#streams) if (stream.isPaused) stream.drained();
+    return this.#delayed.size > 0;
+  }
+
   /**
    * Moves the synced cursor to the current revision. Used when there are no synced watchers, and so nothing
    * to deliver.
@@ -190,6 +198,7 @@ export class WatchHub implements StreamOwner {
         this.end(watcher);
         if (!watcher.stream.sink.compacted(watcher.id, revision)) watcher.stream.full = true;
       },
+      mayPause: () => this.#source.compactRevision <= this.#synced.delivered + 1,
       sent: (events) => {
         this.#events += events;
       },
@@ -297,6 +306,7 @@ export class WatchHub implements StreamOwner {
   #enterSynced(watcher: StoreWatcher): void {
     watcher.state = "synced";
     watcher.laggedMs = 0;
+    this.#delayed.delete(watcher);
     this.#synced.index.add(watcher);
   }
 
@@ -313,11 +323,14 @@ export class WatchHub implements StreamOwner {
 
   #endUnsynced(watcher: StoreWatcher): void {
     watcher.state = "ended";
+    this.#delayed.delete(watcher);
     watcher.stream.notSynced--;
     this.#requeueProgress(watcher.stream);
   }
 
   #fallBehind(watcher: StoreWatcher): void {
+    if (!watcher.stream.isPaused) this.#delayed.delete(watcher);
+    else if (watcher.state === "synced") this.#delayed.add(watcher);
     this.#detach(watcher);
     watcher.state = "lagging";
     watcher.laggingSinceMs = this.#nowMs();

@@ -40,6 +40,7 @@ export class WatchStream implements WatcherStream {
   heldBytes = 0;
   full = false;
   isCrowded = false;
+  isPaused = false;
   readonly lagging = new Set<StoreWatcher>();
   notSynced = 0;
   progressWanted = false;
@@ -123,6 +124,7 @@ export class WatchStream implements WatcherStream {
   drained(): void {
     if (!this.full || this.#closed) return;
     this.full = false;
+    this.isPaused = false;
     this.#hub.resume(this);
   }
 

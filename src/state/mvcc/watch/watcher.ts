@@ -23,6 +23,8 @@ export interface WatcherStream {
   full: boolean;
   /** The latest events were too many responses at once. Set by the sender. */
   isCrowded: boolean;
+  /** `full` was set by a pause, not by backpressure. */
+  isPaused: boolean;
   /** Watchers with events that were not sent because the sink was full. */
   readonly lagging: Set<StoreWatcher>;
   /** The number of unsynced watchers, excluding ended ones. */

@@ -1,9 +1,11 @@
 import { decodeCompactionRequest } from "../../../codec/compaction.ts";
 import type { CompactionRequest } from "../../../codec/kv.ts";
 import type { Revision } from "../../../lib/ids.ts";
+import type { Steps } from "../../../lib/steps.ts";
+import type { ApplyState } from "../apply-state.ts";
 import { preauthorized } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
-import { addsNothing, auditsRequest, type RequestKind } from "../request-kind.ts";
+import { addsNothing, auditsRequest, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
 export const compaction: RequestKind<CompactionRequest, void> = {
   field: 7,
@@ -13,13 +15,7 @@ export const compaction: RequestKind<CompactionRequest, void> = {
   audit: { ...auditsRequest, cause: "automatic compaction" },
   addedBytes: addsNothing,
   authorize: preauthorized,
-  apply({ store, onCompaction }, request, { index, term }) {
-    const revision = request.revision as Revision;
-    const previous = store.compactRevision;
-    store.applyCompaction(revision, index, term);
-    onCompaction(revision, previous);
-    return { result: undefined };
-  },
+  apply: (state, { revision }, entry) => ({ steps: compact(state, revision as Revision, entry) }),
   // Counted as a range, because etcd uses one to read the current revision for the response header.
   count: ({ ranges }) => ranges.inc(),
   describe: ({ revision, physical }) => fieldsText({ revision, physical }),
@@ -29,3 +25,10 @@ export const compaction: RequestKind<CompactionRequest, void> = {
     attributes: { is_physical: physical, rev: revision },
   }),
 };
+
+function* compact(state: ApplyState, revision: Revision, { index, term }: EntryPosition): Steps<void> {
+  yield* state.beforeCompaction();
+  const previous = state.store.compactRevision;
+  state.store.applyCompaction(revision, index, term);
+  state.onCompaction(revision, previous);
+}
