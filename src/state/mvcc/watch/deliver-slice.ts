@@ -32,7 +32,7 @@ const syncedPrevKvWeightMax = 32 * stepWeight;
  */
 const crowdedAbove = 128;
 /** The pause of a crowded stream. etcd retries a full queue after 10 ms, and serves unsynced watchers every 100 ms. */
-const pauseMs = { min: 10, max: 100 };
+const pauseMs = { min: 10, max: 100, perSavedResponse: 0.2 };
 
 /** The watchers of one stream that receive events of a slice, and their responses if no revisions are combined. */
 interface StreamLoad {
@@ -129,9 +129,10 @@ function pauseCrowded(loads: ReadonlyMap<WatcherStream, StreamLoad>, revisions: 
     if (!stream.isCrowded || stream.full || stream.progressWanted || !stream.sink.pause) continue;
     stream.full = true;
     stream.isPaused = true;
-    // 1 ms for each response per revision that combining saves.
     const savedPerRevision = (responses - watchers) / revisions;
-    stream.sink.pause(Math.min(Math.max(savedPerRevision, pauseMs.min), pauseMs.max));
+    stream.sink.pause(
+      Math.min(Math.max(savedPerRevision * pauseMs.perSavedResponse, pauseMs.min), pauseMs.max),
+    );
   }
 }
 

@@ -119,7 +119,7 @@ describe("combining revisions", () => {
     assert.deepEqual(burst(0), { sent: 100, behind: 100 });
     stream.drained();
     assert.deepEqual(burst(1), { sent: 100, behind: 0 });
-    assert.deepEqual(pauses, [90, 75]);
+    assert.deepEqual(pauses, [18, 15]);
   });
 
   it("sends a single revision to all watchers at once, and then pauses only briefly", () => {
