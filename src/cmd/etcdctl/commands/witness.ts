@@ -20,7 +20,7 @@ export async function status(call: CtlCall): Promise<undefined> {
     throw new Exit(ExitCode.error, "the cluster has no witness: set --witness on both members");
   call.io.out(call.format === "json" ? `${JSON.stringify({ members })}\n` : describe(members));
   if (!members.every(({ can_take_over }) => can_take_over))
-    throw new Exit(ExitCode.error, "the cluster does not tolerate the failure of either member");
+    throw new Exit(ExitCode.error, "not every member could take over, so one failure may stop the cluster");
 }
 
 function describe(members: readonly WitnessView[]): string {
