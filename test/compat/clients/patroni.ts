@@ -27,6 +27,8 @@ const nobodyUid = 65534;
 const isRoot = process.getuid?.() === 0;
 /** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */
 const leaderTtlSeconds = 20;
+/** How long Patroni retries a request before it demotes PostgreSQL. Its default is 10 s; this is the most that the TTL allows. */
+const retrySeconds = 9;
 const patroniUser = { name: "patroni", password: "its", role: "patroni", prefix: "/service/" };
 
 export async function patroniChecks({ binary, dir, report }: PatroniSuite): Promise<void> {
@@ -58,8 +60,13 @@ export async function patroniChecks({ binary, dir, report }: PatroniSuite): Prom
 
 /** Each host runs one member and one PostgreSQL. */
 async function checkPair(binary: string, dir: string, installDir: string): Promise<void> {
-  const hub = await WitnessServer.start("etcd", dir);
-  await using cluster = await Cluster.start({ binary, dir, ...(await hub.newWitness()).options });
+  await using hub = await WitnessServer.start("etcd", dir);
+  await using cluster = await Cluster.start({
+    binary,
+    dir,
+    settings: { "bcrypt-cost": 4 },
+    ...(await hub.newWitness()).options,
+  });
   const ctl = await secure(cluster, patroniUser);
   const ports = cluster.members.map(({ clientPort }) => clientPort);
   const home = scratchDir("patroni-pair");
@@ -97,7 +104,6 @@ async function checkPair(binary: string, dir: string, installDir: string): Promi
   await cluster.members[0]!.kill();
   await two.waitForCluster({ two: "leader running 2" });
   await two.stop();
-  await hub.close();
 }
 
 async function checkFailover(
@@ -235,7 +241,7 @@ function settingsOf({ installDir, name, hosts, dir, restPort, postgresPort }: In
     restapi: { listen: rest, connect_address: rest },
     etcd3: { hosts, username: "patroni", password: "its" },
     bootstrap: {
-      dcs: { ttl: leaderTtlSeconds, loop_wait: 1, retry_timeout: 3 },
+      dcs: { ttl: leaderTtlSeconds, loop_wait: 1, retry_timeout: retrySeconds },
       initdb: [{ encoding: "UTF8" }],
     },
     postgresql: {

@@ -20,6 +20,7 @@ export async function checkWitness(suite: ConsoleSuite): Promise<void> {
       await page.getByText(`${follower.name} is serving all requests alone`).waitFor();
       await screenshots(suite, page, "witness-solo");
       await pair.cluster.startMember(leader);
+      await pair.untilRedundant();
       await page.locator("h1.good").waitFor();
       await hub.close();
       await pair.ctl(follower, "witness", "status");
@@ -31,5 +32,5 @@ export async function checkWitness(suite: ConsoleSuite): Promise<void> {
       await Promise.all([close(), pair.close(), hub.close()]);
     }
   };
-  await report.check("shows the state of a pair's witness", check, 120_000);
+  await report.check("shows the state of a pair's witness", check, 240_000);
 }

@@ -1,9 +1,10 @@
 /** One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that no write was lost. */
 import assert from "node:assert/strict";
-import { readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
+import { httpGet } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
 import { skip, until } from "../../framework/report.ts";
 import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
@@ -228,6 +229,24 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await pair.untilWritten();
     await pair.cluster.startMember(solo);
     await pair.untilRedundant();
+  },
+
+  async "Both disks are lost"({ start, hub }) {
+    const backup = mkdtempSync(hub.path("backup-"));
+    const pair = await start({ settings: { "backup-to": backup, "backup-delay": "200ms" } });
+    const [leader] = await pair.roles();
+    const [id, backedUpMs] = [await witnessIdOf(pair), performance.now()];
+    await pair.untilWritten();
+    const sinceSeconds = Date.now() / 1_000;
+    await until("the backup is current", async () => {
+      const { body } = await httpGet(leader.clientPort, "/metrics");
+      return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
+    });
+    for (const member of pair.cluster.members) await member.kill();
+    for (const { dataDir } of pair.cluster.members) rmSync(dataDir, { recursive: true });
+    pair.forfeitWrites(backedUpMs);
+    await pair.cluster.startAll();
+    await assertReplaced(pair, id);
   },
 
   async "The witness's record is deleted"({ start, hub }) {

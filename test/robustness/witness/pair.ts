@@ -134,6 +134,5 @@ export class Pair {
   async close(): Promise<void> {
     clearInterval(this.#timer);
     await this.cluster.close();
-    for (const link of this.witness.links) link.close();
   }
 }

@@ -27,6 +27,7 @@ export class WitnessServer {
   #port = 0;
   #server: ClusterMember | Seaweed | undefined;
   #keyCount = 0;
+  readonly #links: PostgresLink[] = [];
 
   private constructor(kind: WitnessKind, dir: string) {
     this.kind = kind;
@@ -98,6 +99,7 @@ export class WitnessServer {
     const key = `/witness/${++this.#keyCount}`;
     const open = () => PostgresLink.open({ port: this.#port });
     const links = [await open(), await open()];
+    this.#links.push(...links);
     for (const { shape } of links) shape.delayMs = delayMs;
     const linkOf = (name: string) => links[name === "n1" ? 0 : 1]!;
     const urlOf = (name: string) => `https://127.0.0.1:${linkOf(name).port}`;
@@ -120,7 +122,12 @@ export class WitnessServer {
   }
 
   async close(): Promise<void> {
+    for (const link of this.#links) link.close();
     await this.#server?.kill();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 
