@@ -13,6 +13,8 @@ const leftOut = [
   "listRecoveryPoints",
   "defragmentMember",
   "transferLeadership",
+  "witnessStatus",
+  "removeWitness",
 ];
 
 describe("the exported method descriptors", () => {

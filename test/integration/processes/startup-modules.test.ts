@@ -18,7 +18,7 @@ const probe = `process.stdin.on("data", () =>
   process.stdout.write(String(Object.keys(require.cache).some((path) => path.includes("@bufbuild")))));`;
 const timeoutMs = 100_000;
 
-it("a server starts and stores a key without loading @bufbuild/protobuf", { timeout: 120_000 }, async () => {
+it("a server serves gRPC without loading @bufbuild/protobuf", { timeout: 120_000 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-modules-"));
   writeFileSync(join(dir, "probe.cjs"), probe);
   const url = `http://127.0.0.1:${await freePort()}`;
@@ -43,8 +43,9 @@ it("a server starts and stores a key without loading @bufbuild/protobuf", { time
   const client = new Client({ endpoints: [url] });
   try {
     await client.unary(put, { key: Uint8Array.of(1) }, { timeoutMs });
-    assert.equal(await isLoaded(), "false");
     await client.unary(memberList, {}, { timeoutMs });
+    assert.equal(await isLoaded(), "false");
+    await (await fetch(`${url}/v3/kv/range`, { method: "POST", body: '{"key": "AQ=="}' })).text();
     assert.equal(await isLoaded(), "true");
   } finally {
     client.close();

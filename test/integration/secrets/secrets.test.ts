@@ -32,6 +32,8 @@ const notSecret: Readonly<Record<string, string>> = {
   "initial-cluster-token": "names a cluster; etcd logs it",
   "discovery-token": "names a cluster; etcd logs it",
   "discovery-key": "a path",
+  "witness-key": "a path",
+  "witness-user": "a name; the password is in a file",
 };
 
 const directory = mkdtempSync(join(tmpdir(), "etclite-secrets-"));
