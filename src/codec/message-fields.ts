@@ -25,16 +25,32 @@ export interface MessageType {
   readonly byNumber: Readonly<Record<number, Field>>;
 }
 
+interface ValueType {
+  /** The accepted values, as an error message names them. */
+  readonly expected: string;
+  accepts(value: unknown): boolean;
+}
+
+const typeOf = (expected: string, ...types: string[]): ValueType => ({
+  expected,
+  accepts: (value) => types.includes(typeof value),
+});
+const anyNumber = typeOf("a number", "number");
+const anyInteger = typeOf("a bigint", "bigint", "number", "string");
+const anyBytes: ValueType = { expected: "a Uint8Array", accepts: ArrayBuffer.isView };
+export const anyMessage = typeOf("an object", "object");
+
 /** An enum is an int32. The API has no fixed-size or floating-point fields. */
-export const scalars: Readonly<Record<string, { zero: unknown; read(reader: Reader): unknown }>> = {
-  bool: { zero: false, read: (reader) => reader.bool() },
-  int32: { zero: 0, read: (reader) => reader.enum() | 0 },
-  uint32: { zero: 0, read: (reader) => reader.enum() >>> 0 },
-  int64: { zero: 0n, read: (reader) => reader.bigInt() },
-  uint64: { zero: 0n, read: (reader) => reader.bigUint() },
-  string: { zero: "", read: (reader) => reader.string() },
-  bytes: { zero: noBytes, read: (reader) => reader.bytesField() },
-};
+export const scalars: Readonly<Record<string, ValueType & { zero: unknown; read(reader: Reader): unknown }>> =
+  {
+    bool: { ...typeOf("a boolean", "boolean"), zero: false, read: (reader) => reader.bool() },
+    int32: { ...anyNumber, zero: 0, read: (reader) => reader.enum() | 0 },
+    uint32: { ...anyNumber, zero: 0, read: (reader) => reader.enum() >>> 0 },
+    int64: { ...anyInteger, zero: 0n, read: (reader) => reader.bigInt() },
+    uint64: { ...anyInteger, zero: 0n, read: (reader) => reader.bigUint() },
+    string: { ...typeOf("a string", "string"), zero: "", read: (reader) => reader.string() },
+    bytes: { ...anyBytes, zero: noBytes, read: (reader) => reader.bytesField() },
+  };
 
 const parsed: Record<string, MessageType> = {};
 

@@ -47,6 +47,18 @@ describe("messages", () => {
     assert.deepEqual(decode("WatchRequest", bytes), { cancel_request: { watch_id: -1n } });
   });
 
+  it("reject a value of the wrong type, which an untyped caller can pass", () => {
+    const cases: [PlainName, object, RegExp][] = [
+      ["DeleteRangeRequest", { range_end: "b" }, /DeleteRangeRequest.range_end must be a Uint8Array/],
+      ["RangeRequest", { sort_order: "DESCEND" }, /sort_order must be a number/],
+      ["RangeRequest", { keys_only: "false" }, /keys_only must be a boolean/],
+      ["MemberAddRequest", { peerURLs: "http://a" }, /peerURLs must be an array/],
+      ["TxnRequest", { compare: ["a"] }, /compare must be an array, each item an object/],
+    ];
+    for (const [name, message, error] of cases) assert.throws(() => encode(name, message), error);
+    assert.equal(encode("RangeRequest", { key: null } as object).length, 0);
+  });
+
   it("truncate an integer that is too wide for its field", () => {
     const bytes = toBinary("HashKVResponse", {
       hash: -1,

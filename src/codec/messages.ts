@@ -9,7 +9,7 @@ import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
 import type { PlainMessages } from "./gen/plain.ts";
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
-import { type Field, messageType, scalars } from "./message-fields.ts";
+import { anyMessage, type Field, messageType, scalars } from "./message-fields.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
@@ -81,7 +81,8 @@ function writeFields(
   for (const field of messageType(name).fields) {
     const { number, type, label } = field;
     const value = memberOf(field, source);
-    if (value === undefined) continue;
+    if (value === undefined || value === null) continue;
+    checkType(name, field, value);
     if (label === "map") {
       for (const [key, item] of Object.entries(value as Fields)) {
         writer.begin(number);
@@ -102,6 +103,14 @@ function writeFields(
       }
     }
   }
+}
+
+/** The client's callers may be untyped. A string would become zero bytes, and a `range_end` of one zero byte means all keys. */
+function checkType(name: string, field: Field, value: unknown): void {
+  const { expected, accepts } = scalars[field.type] ?? anyMessage;
+  const isList = field.label === "list";
+  if (isList ? Array.isArray(value) && value.every(accepts) : accepts(value)) return;
+  throw new TypeError(`${name}.${field.name} must be ${isList ? "an array, each item " : ""}${expected}`);
 }
 
 function writeScalar(writer: FieldWriter, { number, type, label, isInteger }: Field, value: unknown): void {
