@@ -11,6 +11,8 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+// Brings the table of message fields up to date.
+import "./scripts/api-types.ts";
 import { buildConsole } from "./scripts/console.ts";
 import { bun, bundledPackages } from "./scripts/release/components.ts";
 import { licences } from "./scripts/release/documents.ts";
