@@ -84,6 +84,19 @@ describe("Watch delivery", () => {
     }
   });
 
+  it("completes a replay that a pause has held back before a compaction", async () => {
+    const test = await start();
+    await test.put("b", "");
+    const { sink, stream } = watch(test, 200);
+    sink.pause = () => {};
+    await test.put("a", "pauses the stream");
+    stream.create({ key: bytes("b"), startRevision: 2 });
+    await iterationsUntil(test, () => stream.lagging.size > 0);
+    await test.propose(requestKinds.compaction, Uint8Array.of(0x08, 3), { revision: 3, physical: false });
+    await iterationsUntil(test, () => sink.received.length > 200);
+    assert.equal(sink.received[200]!.kind, "events");
+  });
+
   it("slows writers so that events follow their acknowledgements closely", async () => {
     const test = await start();
     const { sink } = watch(test, 500);

@@ -43,7 +43,7 @@ export class WatchHub implements StreamOwner {
   readonly #catchUps = new CatchUps();
   /** Streams that are due a progress notification. */
   readonly #progressPending = new Set<WatcherStream>();
-  /** Watchers that are unsynced only because their stream was paused. */
+  /** Unsynced watchers that a pause, and not their client, held back most recently. */
   readonly #delayed = new Set<StoreWatcher>();
   #lagging = 0;
   #events = 0;
@@ -329,8 +329,8 @@ export class WatchHub implements StreamOwner {
   }
 
   #fallBehind(watcher: StoreWatcher): void {
-    if (!watcher.stream.isPaused) this.#delayed.delete(watcher);
-    else if (watcher.state === "synced") this.#delayed.add(watcher);
+    if (watcher.stream.isPaused) this.#delayed.add(watcher);
+    else this.#delayed.delete(watcher);
     this.#detach(watcher);
     watcher.state = "lagging";
     watcher.laggingSinceMs = this.#nowMs();
