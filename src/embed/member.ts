@@ -222,6 +222,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const background = startBackground({ ...startup, server, tls });
   shutdown.defer(() => background.stop());
   shutdown.defer(() => health.set(false));
+  shutdown.defer(() => witnessOf(server)?.prepareToStop());
 
   const start = async () => {
     await server.start();

@@ -282,9 +282,14 @@ export class RawNode {
     step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
   }
 
-  /** Call before a shutdown if there is a witness. The peer goes solo, and this member no longer does. */
+  /** Call when a shutdown starts. This member no longer goes solo. */
   prepareToStop(): void {
     this.raft.isStopping = true;
+  }
+
+  /** Call at the end of a shutdown if there is a witness. The peer goes solo. */
+  handOver(): void {
+    this.prepareToStop();
     sendGoSolo(this.raft);
   }
 

@@ -18,8 +18,12 @@ const soloContext = Uint8Array.of(0x53);
 const peerFirstTicks = 3;
 /** Election timeouts for which the peer of a solo leader must keep up. */
 const keepUpTimeouts = 3;
-/** A solo term is a relapse if it starts within this many election timeouts of the previous one's end. */
-const relapseTimeouts = 300;
+/**
+ * A solo term is a relapse if it starts within this many election timeouts of the previous one's end. The longest wait for the peer
+ * must be shorter than about twice that, or a disk that stalls once a minute would keep the leader solo for good.
+ */
+const relapseTimeouts = 30;
+const doublingsMax = 4;
 /** Election timeouts for which a candidate waits for the witness. The server rejects the request earlier if it fails. */
 const grantTimeouts = 10;
 
@@ -56,7 +60,8 @@ function requestPreVote(raft: Raft): void {
 /** Notifies the peer that it need not wait for its timeout, because this member is about to be of no use to it. */
 export function sendGoSolo(raft: Raft): void {
   const to = peerOf(raft);
-  if (to !== undefined) raft.send({ type: MessageType.timeoutNow, to, context: soloContext });
+  if (to !== undefined && raft.tracker.isVoter(raft.id))
+    raft.send({ type: MessageType.timeoutNow, to, context: soloContext });
 }
 
 /** Handles a message that is not from an earlier term. Returns false if it has nothing to do with the witness. */
@@ -100,14 +105,14 @@ export function tickWitness(raft: Raft): void {
   if (raft.role !== "leader") return;
   const peer = tracker.progress.get(peerOf(raft) ?? noMember);
   if (peer === undefined) {
-    if (raft.electionElapsed === 1) requestPreVote(raft);
+    if (!raft.awaitsWitness || raft.electionElapsed === 1) requestPreVote(raft);
     return;
   }
   timePeer(raft, peer);
   if (tracker.isSolo) {
     // Rule 5.
     raft.lastSoloTick = raft.ticks;
-    const backoff = 2 ** Math.min(Math.max(raft.relapses - 2, 0), 6);
+    const backoff = 2 ** Math.min(Math.max(raft.relapses - 2, 0), doublingsMax);
     if (peer.keptUpTicks < backoff * keepUpTimeouts * electionTicks || !mayCampaign(raft)) return;
     if (raft.leadTransferee !== noMember) return;
     becomeFollower(raft, raft.term, noMember);

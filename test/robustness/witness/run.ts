@@ -1,6 +1,7 @@
 /** `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the witness's traffic. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { eventually, Report, until } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
@@ -67,9 +68,24 @@ async function wrongCredentials({ start, hub }: Context): Promise<void> {
   await until("the corrected password is used", async () => (await status()).status === 0, 30_000);
 }
 
+/** The leader is the slower to stop, because it waits for a request that never completes. */
+async function stopTogether({ start, hub }: Context): Promise<void> {
+  const pair = await start();
+  const members = await pair.roles();
+  const record = await hub.read(pair.witness.key);
+  const socket = connect(members[0].clientPort, "127.0.0.1").on("error", () => {});
+  socket.write("POST /v3/kv/put HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2\r\n\r\n{");
+  // With an open connection to the witness, an election takes less than the grace period.
+  await pair.ctl(members[0], "witness", "status");
+  await Promise.all(members.map((member) => member.stop()));
+  assert.equal(await hub.read(pair.witness.key), record);
+  await pair.cluster.startAll();
+}
+
 const scenarios = {
   ...failures,
   "A healthy pair sends the witness less than 1 MB a day": traffic,
+  "Members that are shut down together do not go solo": stopTogether,
   "Wrong credentials are reported": wrongCredentials,
 };
 

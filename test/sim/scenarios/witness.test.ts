@@ -165,6 +165,59 @@ describe("a pair with a witness", () => {
     assert.ok((await pair.pauseMs(follower)) < 8_000);
   });
 
+  it("fails over through a witness that needs longer than a request's first timeout", async () => {
+    const { pair, cluster, witness, leader, follower } = await started();
+    witness.link = { ...healthyLink, oneWayMs: 3_000 };
+    leader.crash("power");
+    await cluster.run(40_000);
+    assert.ok((await pair.pauseMs(follower)) < 1_000);
+  });
+
+  it("pairs again between the stalls of a disk that stalls once a minute", async () => {
+    const { cluster, client, leader, follower } = await started();
+    for (let round = 0; round < 9; round++) {
+      stall(follower, 1_500);
+      await client.put(leader, "a", "2");
+      stall(follower, 1);
+      await cluster.run(60_000);
+      assert.ok(witnessOf(follower).status.canTakeOver, `round ${round}`);
+    }
+  });
+
+  it("keeps the writes that one disk has lost in a power failure, although that member boots first", async () => {
+    const { pair, cluster, client, leader, follower } = await started();
+    follower.keepImage();
+    await client.put(leader, "a", "2");
+    for (const member of cluster.members) member.crash("power");
+    assert.ok(follower.rollBack());
+    follower.start();
+    await cluster.run(8_000);
+    leader.start();
+    await pair.redundant();
+    assert.equal(await client.get(follower, "a"), "2");
+  });
+
+  it("does not make a restarted solo leader wait for its peer", async () => {
+    const { pair, leader } = await solo();
+    leader.crash("power");
+    leader.start();
+    assert.ok((await pair.pauseMs(leader)) < 3_000);
+  });
+
+  it("reports a witness that can be read but not written, and retries it less and less often", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await started();
+    witness.isFull = true;
+    for (const { problem } of await client.wait(witnessOf(leader).inspect()))
+      assert.match(problem ?? "", /space exceeded/);
+    leader.crash("power");
+    await cluster.run(300_000);
+    const { requests } = witness;
+    await cluster.run(60_000);
+    assert.ok(witness.requests - requests <= 12, `${witness.requests - requests} requests`);
+    witness.isFull = false;
+    assert.ok((await pair.pauseMs(follower)) < 10_000);
+  });
+
   it("sends the witness nothing while it is healthy, and does not list it", async () => {
     const { cluster, client, witness, leader } = await started();
     const { requests } = witness;
@@ -264,6 +317,24 @@ describe("a pair with a witness", () => {
     });
   }
 
+  it("does not involve a learner", async () => {
+    const { cluster, client, witness, leader } = await started();
+    await cluster.run(5_000);
+    await client.call(leader, "memberAdd", { peerURLs: [urlOf("m3")], isLearner: true });
+    const learner = cluster.join("m3", new Map(["m1", "m2", "m3"].map((name) => [name, [urlOf(name)]])));
+    learner.start();
+    await cluster.until("the learner to catch up", () => learner.server?.isLearner === true);
+    await cluster.run(1_000);
+    const views = await client.wait(witnessOf(learner).inspect());
+    await client.wait(learner.stop());
+    await cluster.run(1_000);
+    assert.equal(witness.record!.term, 0);
+    assert.deepEqual(
+      views.map(({ canTakeOver }) => canTakeOver),
+      [true, true],
+    );
+  });
+
   it("rejects a third voter until the witness is removed", async () => {
     const { cluster, client, witness, follower } = await started();
     await cluster.run(5_000);
@@ -328,6 +399,7 @@ describe("a pair with a witness", () => {
     await cluster.run(4_000);
     follower.crash("power");
     leader.start();
+    await cluster.run(10_000);
     assert.ok((await pair.pauseMs(leader)) < 3_000);
   });
 

@@ -18,6 +18,7 @@ export class SimWitness {
   /** Members that start without `--witness`. */
   readonly unconfigured = new Set<SimMember>();
   ignoresConditions = false;
+  isFull = false;
   requests = 0;
 
   constructor(events: Events, random: Prng) {
@@ -46,11 +47,13 @@ export class SimWitness {
       displayName: "sim://witness",
       read: (signal) => request(signal, () => this.stored),
       swap: (version, value, signal) =>
-        request(signal, () => {
-          if (version !== this.stored?.version && !this.ignoresConditions) return false;
-          this.stored = { value, version: String(++this.#writes) };
-          return true;
-        }),
+        this.isFull
+          ? Promise.reject(new Error("database space exceeded"))
+          : request(signal, () => {
+              if (version !== this.stored?.version && !this.ignoresConditions) return false;
+              this.stored = { value, version: String(++this.#writes) };
+              return true;
+            }),
       delete: (signal) =>
         request(signal, () => {
           this.stored = undefined;

@@ -4,7 +4,13 @@ import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { WitnessRecord, WitnessStore } from "./store.ts";
 
-const timeoutMs = 5_000;
+export const timeoutMs = 5_000;
+/** Applies after a request that took longer than that. A new connection takes five round trips, of seconds each on a congested link. */
+const longTimeoutMs = 15_000;
+/** A well-formed ETag that no record has. */
+const noVersion = `"${"0".repeat(32)}"`;
+const ignoresConditions =
+  "its store ignores conditional writes, so it could elect both members: use etcd, etclite, or an S3 server that supports If-Match";
 
 /** A request for a vote. `id` is the witness that the candidate's configuration names, and `holder` is the candidate. */
 export interface Ballot extends WitnessRecord {
@@ -29,6 +35,8 @@ export class WitnessRegister {
   #version: string | undefined;
   #tail: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<void> | undefined;
+  #nextProbedId: string | undefined;
+  #timeoutMs = timeoutMs;
   /** As of the latest request that succeeded. */
   record: WitnessRecord | undefined;
   /** Why the latest request failed; undefined if it succeeded. */
@@ -52,10 +60,15 @@ export class WitnessRegister {
     return this.allows(ballot) && this.#swap(this.#version, { id, term, holder }).catch(() => false);
   }
 
-  /** Updates `record` and `error`. Callers that wait for the same request share it. Never rejects. */
-  read(): Promise<void> {
+  /**
+   * Updates `record` and `error`. If the record is `probedId`'s, also sends a write whose condition must fail, which reveals a store
+   * that is full or read-only before a vote needs it. Callers that wait for the same request share it. Never rejects.
+   */
+  read(probedId?: string): Promise<void> {
+    this.#nextProbedId ??= probedId;
     this.#nextRead ??= this.#request(async (signal) => {
-      this.#nextRead = undefined;
+      const id = this.#nextProbedId;
+      this.#nextRead = this.#nextProbedId = undefined;
       const stored = await this.#store.read(signal);
       const record = stored && parseRecord(stored.value);
       if (stored && !record) throw new Error("it holds other data: choose a location that is not in use");
@@ -70,6 +83,10 @@ export class WitnessRegister {
         return this.#delete(signal);
       }
       [this.record, this.#version] = [record, stored?.version];
+      if (record === undefined || record.id !== id) return;
+      // Should it be written, this record grants nothing.
+      if (await this.#store.swap(noVersion, JSON.stringify({ ...record, id: "0" }), signal))
+        throw new Error(ignoresConditions);
     }).catch(() => {});
     return this.#nextRead;
   }
@@ -89,9 +106,7 @@ export class WitnessRegister {
     const { version: stale, record } = await write();
     if (!(await this.#swap(stale, newRecord()))) return record;
     await this.delete();
-    throw new Error(
-      "its store ignores conditional writes, so it could elect both members: use etcd, etclite, or an S3 server that supports If-Match",
-    );
+    throw new Error(ignoresConditions);
   }
 
   /** Deleting is always safe, because a missing record grants nothing. */
@@ -116,7 +131,8 @@ export class WitnessRegister {
   #request<T>(send: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const result = this.#tail.then(async () => {
       const abort = new AbortController();
-      const timer = this.#clock.after(timeoutMs, () => abort.abort(new Error("request timed out")));
+      const startMs = this.#clock.monotonicMs();
+      const timer = this.#clock.after(this.#timeoutMs, () => abort.abort(new Error("request timed out")));
       try {
         const response = await send(abort.signal);
         this.error = undefined;
@@ -126,6 +142,8 @@ export class WitnessRegister {
         throw error;
       } finally {
         timer.cancel();
+        const isSlow = abort.signal.aborted || this.#clock.monotonicMs() - startMs > timeoutMs;
+        this.#timeoutMs = isSlow ? longTimeoutMs : timeoutMs;
       }
     });
     this.#tail = result.catch(() => {});

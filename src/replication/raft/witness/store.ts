@@ -64,4 +64,6 @@ export interface WitnessControl {
    * @throws EtcdError if there is no witness, or if the cluster needs it for its quorum.
    */
   remove(): Promise<void>;
+  /** Call as soon as a shutdown is requested. If both members stop together, a solo term would keep one from starting alone. */
+  prepareToStop(): void;
 }

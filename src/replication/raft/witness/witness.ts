@@ -8,13 +8,18 @@ import { formatId, type Member } from "../../../state/membership/member.ts";
 import { electionTimeoutMs } from "../../log.ts";
 import type { RaftEnvironment, RaftPeers } from "../options.ts";
 import type { RaftLoop } from "../raft-loop.ts";
-import { type Ballot, WitnessRegister } from "./register.ts";
+import { type Ballot, timeoutMs, WitnessRegister } from "./register.ts";
 import type { WitnessControl, WitnessRecord, WitnessStatus } from "./store.ts";
 
 /** Between two reads of a record that is in order. With its TLS handshake, a read takes about 10 kB. */
 const probeIntervalMs = 3_600_000;
 const retryMinMs = 1_000;
 const retryMaxMs = 300_000;
+/** Each election that finds the store failing delays the next request by this much more, up to the limit. */
+const voteDelayStepMs = 100;
+const voteDelayMaxMs = 30_000;
+/** Election timeouts for which a member that has just started waits for its peer. */
+const startTimeouts = 10;
 const logIntervalMs = 60_000;
 
 export interface WitnessOptions extends RaftEnvironment {
@@ -46,6 +51,10 @@ export class Witness implements WitnessControl {
   /** The term in which the witness last rejected this member. */
   #rejectedTerm = -1;
   #isVoting = false;
+  #voteDelayMs = 0;
+  #voteAtMs = 0;
+  /** When this member stops waiting for its peer after a start; 0 once it has known a leader. */
+  #startEndMs: number;
   #isChecking = false;
   #wasSolo = false;
   /** What the latest check was based on. A change makes the next one due. */
@@ -57,6 +66,7 @@ export class Witness implements WitnessControl {
   constructor(options: WitnessOptions) {
     this.#options = options;
     this.#register = options.witnessStore && new WitnessRegister(options.witnessStore, options);
+    this.#startEndMs = options.clock.monotonicMs() + startTimeouts * electionTimeoutMs(options.settings);
   }
 
   get status(): WitnessStatus {
@@ -85,12 +95,17 @@ export class Witness implements WitnessControl {
 
   /** Reads the record, and resolves with this member's view. Never rejects. */
   async inspectHere(): Promise<WitnessStatus> {
-    await this.#register?.read();
+    // The request may take longer, but only after another was slow or has timed out.
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = this.#options.clock.after(timeoutMs + 100, resolve);
+    await Promise.race([this.#probe(), promise]);
+    timer.cancel();
     return this.status;
   }
 
   inspect(): Promise<WitnessStatus[]> {
-    return Promise.all([this.inspectHere(), ...this.#peers.map((peer) => this.#inspectPeer(peer))]);
+    const here = this.#options.cluster.isLearner ? [] : [this.inspectHere()];
+    return Promise.all([...here, ...this.#peers.map((peer) => this.#inspectPeer(peer))]);
   }
 
   async remove(): Promise<void> {
@@ -128,11 +143,15 @@ export class Witness implements WitnessControl {
     );
   }
 
+  prepareToStop(): void {
+    this.#options.loop.withNode((raft) => raft.prepareToStop());
+  }
+
   /** Before a shutdown, lets the peer continue alone without waiting for its timeout. Never rejects. */
   async handOver(): Promise<void> {
     const { cluster, node, loop, clock, settings, peers } = this.#options;
     if (cluster.witnessId === undefined) return;
-    loop.withNode((raft) => raft.prepareToStop());
+    loop.withNode((raft) => raft.handOver());
     const { term } = node;
     const endMs = clock.monotonicMs() + electionTimeoutMs(settings) / 2;
     const isNeeded = () =>
@@ -143,23 +162,30 @@ export class Witness implements WitnessControl {
 
   /** Handles a vote or pre-vote request that Raft has addressed to the witness. */
   async vote({ type, from, to, term, logTerm }: Message): Promise<void> {
-    const { loop, node } = this.#options;
+    const { loop, node, clock } = this.#options;
     const register = this.#register;
     const isPreVote = type === MessageType.preVote;
-    if (isPreVote && this.#isVoting) return;
+    const isFailing = register?.error !== undefined;
+    const isDelayed = isFailing && clock.monotonicMs() < this.#voteAtMs;
+    if (isPreVote && (this.#isVoting || isDelayed)) return;
     this.#isVoting = true;
     const ballot: Ballot = { id: formatId(to), term, holder: formatId(from), lastTerm: logTerm };
     // Only new entries can turn a rejection into a grant, so a stale member causes no traffic.
-    if (isPreVote && (register?.error !== undefined || register?.allows(ballot))) await register.read();
+    if (isPreVote && (isFailing || register?.allows(ballot)))
+      await (isFailing ? this.#probe() : register!.read());
     const isGranted = isPreVote
       ? register?.error === undefined && register?.allows(ballot)
       : await register?.grant(ballot);
     this.#isVoting = false;
+    const delayMs = Math.min(this.#voteDelayMs + voteDelayStepMs, voteDelayMaxMs);
+    this.#voteDelayMs = register?.error === undefined ? 0 : delayMs;
+    this.#voteAtMs = clock.monotonicMs() + this.#voteDelayMs;
     if (!isGranted) {
       this.#rejectedTerm = node.term;
       this.#log("error", "the witness does not elect this member", this.status.problem);
       if (isPreVote) return;
     }
+    if (isPreVote && this.#awaitsPeer) return;
     const response = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
     loop.withNode((raft) =>
       raft.step(createMessage({ type: response, to: from, reject: !isGranted }, to, term)),
@@ -170,11 +196,13 @@ export class Witness implements WitnessControl {
   tick(nowMs: number): void {
     const { cluster, node, logger, peers } = this.#options;
     const { witnessId } = cluster;
-    if (witnessId === undefined && this.#register === undefined) return;
+    if (node.leader !== noMember) this.#startEndMs = 0;
+    if (cluster.isLearner || (witnessId === undefined && this.#register === undefined)) return;
     if (node.isSolo && !this.#wasSolo)
       logger.warn("the witness has elected this member; new writes have one copy until its peer catches up");
     this.#wasSolo = node.isSolo;
-    if (this.#isChecking) return;
+    // A vote would have to wait for the check.
+    if (this.#isChecking || this.#isVoting || node.role === "candidate") return;
     // A peer that has restarted may have `--witness` now.
     const others = this.#peers.map(({ id }) => witnessId ?? peers.activeSinceMs(id));
     const { record, error } = this.#register ?? {};
@@ -188,6 +216,22 @@ export class Witness implements WitnessControl {
   get #peers(): Member[] {
     const { cluster } = this.#options;
     return cluster.voters().filter(({ id }) => id !== cluster.localId);
+  }
+
+  /**
+   * After a power failure, this member's disk may have lost writes unnoticed, and the peer that has them is probably booting. A member
+   * that was solo when it stopped has the better copy in any case.
+   */
+  get #awaitsPeer(): boolean {
+    const { clock, cluster, node } = this.#options;
+    const record = this.#register?.record;
+    const wasSolo = record?.holder === formatId(cluster.localId) && record.term >= node.lastTerm;
+    return !wasSolo && clock.monotonicMs() < this.#startEndMs;
+  }
+
+  async #probe(): Promise<void> {
+    const { witnessId } = this.#options.cluster;
+    await this.#register?.read(witnessId && formatId(witnessId));
   }
 
   get #storeProblem(): string | undefined {
@@ -237,7 +281,7 @@ export class Witness implements WitnessControl {
   async #check(): Promise<void> {
     const { cluster, node, clock } = this.#options;
     this.#isChecking = true;
-    await this.#register?.read();
+    await this.#probe();
     try {
       if (node.role === "leader") await this.#reconcile();
       // A leader without `--witness` would not report that.
