@@ -17,6 +17,7 @@ describe("--witness", () => {
       "http://a:1",
       "http://a:1/",
       "http://a:99999/w",
+      "http://a:1/w,http://b:1/w",
       "s3://b",
       "s3://b/w/",
     ];
