@@ -22,7 +22,9 @@ const idOf = (recipient: string): string => createHash("sha256").update(recipien
 export async function readKeys(path: string): Promise<BackupKeys> {
   const age = await import("age-encryption");
   const text = await readFile(path, "utf8").catch((error: unknown) => {
-    throw new Error(`cannot read the backup key file: ${messageOf(error)}`);
+    const advice =
+      "Copy the cluster's key file there; for a new backup, create one with `etclite utl keygen`";
+    throw new Error(`cannot read the backup key file: ${messageOf(error)}. ${advice}`);
   });
   const expected = "expected AGE-SECRET-KEY-..., as written by `etclite utl keygen`";
   const keys = { ids: [] as string[], encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
