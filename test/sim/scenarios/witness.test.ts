@@ -246,6 +246,11 @@ describe("a pair with a witness", () => {
     assert.match(logOf(follower).problem!, reason);
     pair.assertLogged(reason);
     leader.start();
+    await cluster.until(
+      "other advice",
+      () => /catching up/.test(witnessOf(follower).status.problem!),
+      30_000,
+    );
     await pair.redundant();
     assert.equal(await client.get(follower, "a"), "2");
   });

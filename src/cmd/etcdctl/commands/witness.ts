@@ -25,11 +25,12 @@ export async function status(call: CtlCall): Promise<undefined> {
 
 function describe(members: readonly WitnessView[]): string {
   const { location, record } = members.find(({ reachable }) => reachable) ?? members[0]!;
-  const lines = members.map(({ name, member_id, solo, can_take_over, problem }) => {
+  const lines = members.map(({ name, member_id, witness_id, solo, can_take_over, problem }) => {
     const state = solo ? "leads alone" : can_take_over ? "can take over" : "cannot take over";
-    return `${name} (${member_id}): ${state}${problem && `: ${problem}`}\n`;
+    const cause = problem || (witness_id ? "" : "no witness is in use; it needs two voters with --witness");
+    return `${name} (${member_id}): ${state}${cause && `: ${cause}`}\n`;
   });
-  return `Witness: ${location || "not configured"}\nRecord: ${record || "none read"}\n${lines.join("")}`;
+  return `Witness: ${location || "not configured"}\nRecord: ${record || "none read"}\n${lines.sort().join("")}`;
 }
 
 export async function remove(call: CtlCall): Promise<undefined> {

@@ -38,6 +38,10 @@ const unknownView = {
   canTakeOver: false,
 };
 
+/** Only for a member without a leader: next to a running peer, it causes a split brain. */
+const lastResort =
+  "If the peer is gone for good, start this member once with --force-new-cluster (force-new-cluster: true in a configuration file)";
+
 const parseId = (text: string) => BigInt(`0x${text}`) as MemberId;
 
 export class Witness implements WitnessControl {
@@ -237,16 +241,16 @@ export class Witness implements WitnessControl {
   get #storeProblem(): string | undefined {
     if (this.#register === undefined) return "this member runs without --witness";
     const { error } = this.#register;
-    return error && `the witness ${this.#options.witnessStore!.displayName} is unreachable: ${error}`;
+    const advice = "Check that it is up, and this member's URL, CA, credentials and permission for it";
+    return error && `cannot use the witness ${this.#options.witnessStore!.displayName}: ${error}. ${advice}`;
   }
 
   get #recordProblem(): string | undefined {
     const isCurrent = this.#register?.record?.id === formatId(this.#options.cluster.witnessId!);
     if (isCurrent || this.#storeProblem) return this.#storeProblem;
-    return (
-      "the witness's record was deleted or overwritten, and grants nothing. It is replaced once both members run with the same --witness. " +
-      "If the peer is gone for good, restart this member with --force-new-cluster"
-    );
+    const cause =
+      "the witness's record was deleted or overwritten, and grants nothing. It is replaced once both members run with the same --witness";
+    return this.#options.node.leader === noMember ? `${cause}. ${lastResort}` : cause;
   }
 
   get #logProblem(): string | undefined {
@@ -257,11 +261,13 @@ export class Witness implements WitnessControl {
     if (node.isRecovering) return "this member has lost the end of its WAL, and needs its peer to catch up";
     if (register.allows({ id, term: node.term + 1, holder: self, lastTerm: node.lastTerm })) return undefined;
     const name = cluster.member(parseId(holder))?.name ?? "a former member";
+    if (node.leader !== noMember && node.role !== "leader")
+      return "it is catching up, and must keep up for a few seconds, or longer after repeated failures. Leave both members running";
     const cause =
       holder === self
         ? `this member's disk was rolled back to before term ${term}, in which it led alone: start its peer`
         : `${name} (${holder}) led alone in term ${term}, and may have writes that this member lacks: start it, or restore the link to it`;
-    return `${cause}. If it is gone for good, restart this member with --force-new-cluster, which gives up those writes`;
+    return `${cause}. ${lastResort}, which gives up those writes`;
   }
 
   async #inspectPeer(peer: Member): Promise<WitnessStatus> {
@@ -351,7 +357,10 @@ export class Witness implements WitnessControl {
   /** @throws Error if the peer cannot read the store. */
   async #recordAt(peer: Member): Promise<WitnessRecord | undefined> {
     const { name, isReachable, record, problem } = await this.#inspectPeer(peer);
-    if (!isReachable) throw new Error(`${name} cannot read it: ${problem ?? "start it with --witness"}`);
+    if (!isReachable)
+      throw new Error(
+        `${name} cannot read it: ${problem ?? "set --witness on both members or on neither, and restart them"}`,
+      );
     return record;
   }
 
