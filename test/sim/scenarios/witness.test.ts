@@ -234,6 +234,14 @@ describe("a pair with a witness", () => {
     await cluster.until("a successful read", () => witnessOf(follower).status.isReachable, 10_000);
   });
 
+  it("does not advise --force-new-cluster to a member that follows its solo peer", async () => {
+    const { pair, cluster, follower } = await solo();
+    follower.start();
+    await cluster.run(2_000);
+    assert.match(witnessOf(follower).status.problem!, /^it is catching up(?!.*force)/);
+    await pair.redundant();
+  });
+
   it("keeps a stale member from serving, and says why", async () => {
     const { pair, cluster, client, witness, leader, follower } = await solo();
     leader.crash("power");
@@ -246,11 +254,6 @@ describe("a pair with a witness", () => {
     assert.match(logOf(follower).problem!, reason);
     pair.assertLogged(reason);
     leader.start();
-    await cluster.until(
-      "other advice",
-      () => /catching up/.test(witnessOf(follower).status.problem!),
-      30_000,
-    );
     await pair.redundant();
     assert.equal(await client.get(follower, "a"), "2");
   });
