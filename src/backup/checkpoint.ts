@@ -25,27 +25,24 @@ export interface Checkpoint {
   /** Set by `utl restore`: the end of the restored history. */
   readonly restoredFrom?: TimelineLink | undefined;
   readonly verified?: VerifiedFiles | undefined;
+  /** Only in the text for peers: whether this member encrypts. */
+  readonly hasKey?: boolean | undefined;
 }
 
-export const encodeCheckpoint = ({
-  written,
-  parent,
-  isFromPeer,
-  restoredFrom,
-  verified,
-}: Checkpoint): string =>
-  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), isFromPeer, restoredFrom: linkToJson(restoredFrom), verified })}\n`;
+export const encodeCheckpoint = ({ written, parent, restoredFrom, ...rest }: Checkpoint): string =>
+  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), restoredFrom: linkToJson(restoredFrom), ...rest })}\n`;
 
 /** Returns an empty checkpoint if `text` is invalid. */
 export function decodeCheckpoint(text: string): Checkpoint {
   try {
-    const { written, parent, isFromPeer, restoredFrom, verified } = JSON.parse(text);
+    const { written, parent, isFromPeer, restoredFrom, verified, hasKey } = JSON.parse(text);
     return {
       written: linkFromJson(written),
       parent: linkFromJson(parent),
       isFromPeer: isFromPeer === true,
       restoredFrom: linkFromJson(restoredFrom),
       verified: typeof verified?.last === "string" ? verified : undefined,
+      hasKey: hasKey === true || undefined,
     };
   } catch {
     return {};

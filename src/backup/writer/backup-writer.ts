@@ -69,7 +69,7 @@ export class BackupWriter {
 
   /** The encoded checkpoint, for peers. */
   get checkpointText(): string {
-    return encodeCheckpoint(this.#checkpoint);
+    return encodeCheckpoint({ ...this.#checkpoint, hasKey: this.#deps.keyIds.length > 0 });
   }
 
   /** Undefined unless this member is the leader. */
@@ -195,7 +195,7 @@ export class BackupWriter {
     const isLater = latest.written?.timeline !== own.written?.timeline;
     if (this.#isStopping || this.#timeline !== undefined) return false;
     const { verified } = peers.find(({ written }) => written?.timeline === own.written?.timeline) ?? own;
-    if (isLater) await this.#saveCheckpoint({ ...latest, isFromPeer: true });
+    if (isLater) await this.#saveCheckpoint({ ...latest, isFromPeer: true, hasKey: undefined });
     else if (verified?.last !== own.verified?.last) await this.#saveCheckpoint({ ...own, verified });
     return isLater;
   }
@@ -222,7 +222,7 @@ export class BackupWriter {
     const { target, server, logger } = deps;
     this.#points.discardAfter(server.applied.index);
     const heads = await readHeads(target);
-    this.#checkEncryption([...heads.values()]);
+    await this.#checkEncryption([...heads.values()]);
     const found = this.#mustStartHistory ? undefined : await this.#findParent(heads);
     const fields = {
       target: target.location,
@@ -250,11 +250,15 @@ export class BackupWriter {
   }
 
   /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */
-  #checkEncryption(heads: readonly TimelineHead[]): void {
-    const { keyIds, settings, clock, logger } = this.#deps;
+  async #checkEncryption(heads: readonly TimelineHead[]): Promise<void> {
+    const { keyIds, settings, clock, logger, peerCheckpoints } = this.#deps;
     const encrypted = heads.findLast(({ info }) => info?.keyId !== undefined);
     if (keyIds.length === 0 && encrypted)
       throw BackupKeyError.missing(encrypted.id, encrypted.info?.keyId, []);
+    // An empty target does not show whether the backup is meant to be encrypted.
+    const peers = keyIds.length === 0 && heads.length === 0 ? await peerCheckpoints() : [];
+    if (peers.some((text) => decodeCheckpoint(text).hasKey))
+      throw new BackupKeyError("another member has --backup-key-file, and this one does not");
     const at = heads.findLastIndex(({ info }) => info !== undefined && info.keyId === undefined);
     if (keyIds.length === 0 || at < 0) return;
     const untilMs = (heads[at + 1]?.info?.beginMs ?? clock.wallMs()) + settings.retentionMs;

@@ -48,6 +48,17 @@ describe("BackupWriter with keys", () => {
     assert.deepEqual(await member.windows(), [[4, 20]]);
   });
 
+  it("writes no plaintext to an empty target if a peer has a key", async () => {
+    const target = new MemoryTarget();
+    const [member, peer] = [await TestMember.start(target), await TestMember.start(new MemoryTarget())];
+    await lead(peer, a);
+    member.peers = [peer];
+    await lead(member, undefined);
+    assert.deepEqual([...target.files.keys()], []);
+    await lead(member, a);
+    assert.deepEqual(await snapshotKeys(target), [a.ids[0]]);
+  });
+
   it("uploads nothing without the key of its history, and continues once it has the key", async () => {
     const target = new MemoryTarget();
     const member = await TestMember.start(target);
