@@ -197,9 +197,9 @@ export async function verifyFile(
 }
 
 const concurrencyMax = 16;
-const inFlightBytesMax = 16 * 1024 * 1024;
+const inFlightBytesMax = 4 * 1024 * 1024;
 
-/** Yields each item in order with the promise of `run(item)`, running ahead by at most 16 items and about 16 MiB. */
+/** Yields each item in order with the promise of `run(item)`, running ahead by at most 16 items and about 4 MiB. */
 export async function* runAhead<Item, Result>(
   items: AsyncIterable<Item> | Iterable<Item>,
   run: (item: Item) => Promise<Result>,

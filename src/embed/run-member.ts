@@ -69,7 +69,11 @@ async function runReplacingData(
 ): Promise<void> {
   const { config, logger, signal } = options;
   for (let restartCause: Error | undefined; ; ) {
-    const member = await startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
+    // A start may restore a backup or import etcd's data. Compilation stays delayed until the member runs.
+    const memory = processMemory && { ...processMemory, delayCompilation() {} };
+    const pressure = memory && collectUnderPressure(memoryBudgetOf(config), memory, systemClock);
+    const starting = startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
+    const member = await starting.finally(() => pressure?.stop());
     try {
       return await supervise(member, options, stopRequested);
     } catch (error) {

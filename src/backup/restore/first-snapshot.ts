@@ -12,7 +12,7 @@ import type { BackupContent, BackupTarget } from "../target.ts";
 import { encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
 import { contentBytes, snapshotContent } from "../writer/snapshot-content.ts";
 import { upload } from "../writer/upload.ts";
-import type { RestoredStore } from "./restore-backup.ts";
+import { cacheBytes, type RestoredStore } from "./restore-backup.ts";
 
 /** The metadata that comes from the member's settings. */
 export type FirstTimeline = Omit<TimelineInfo, "clusterId" | "memberId" | "beginMs" | "parent">;
@@ -36,7 +36,7 @@ export function uploadFirstSnapshot(
     upload({ target, clock, name, content, totalBytes, signal, onStall() {} });
   return async () => {
     await send(formatName({ kind: "metadata", timeline }), [metadata], metadata.length);
-    const backend = await openBackend({ kind: "sqlite", dir });
+    const backend = await openBackend({ kind: "sqlite", dir, cacheBytes });
     try {
       const hold = async () => () => {};
       const source = { backend, holdWrites: hold, holdCompaction: hold, runSteps, monotonicMs: () => 0 };

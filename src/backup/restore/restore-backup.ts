@@ -18,6 +18,7 @@ import {
 } from "../../server/datadir/new-member.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
 import { membershipBuckets, removedRow } from "../../state/membership/cluster.ts";
+import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
@@ -37,6 +38,9 @@ import { fetchSnapshot } from "./fetch-snapshot.ts";
  * any that they have seen.
  */
 export const revisionBump = 1_000_000_000;
+
+/** SQLite's page cache for reads. It is small, because a restore must fit into any `--memory-limit`. */
+export const cacheBytes = 2 * 1024 * 1024;
 
 interface BackupSource {
   readonly target: BackupTarget;
@@ -117,7 +121,7 @@ export async function restoreStore(
   const path = `${dir}.db`;
   const { snapshot, checksums } = await fetchSnapshot(target, plan, path, logger);
   await importSnapshot(await DatabaseFile.open(nodeDisk, path, checksums), snapshot, dir);
-  const backend = await openBackend({ kind: "sqlite", dir, sync: false });
+  const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes });
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
@@ -138,7 +142,13 @@ export async function restoreStore(
     const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
     // The new cluster takes over the witness's location only if it has removed the witness whose record is there.
     const witness = replay.witnessId === undefined ? [] : [removedRow(replay.witnessId)];
-    const position = await finalizeBackend(backend, [...members, ...witness], bumpRevision);
+    // Alarms describe the old members' disks, and would make the new cluster reject requests.
+    const alarms = [...rowsOf(backend, alarmBucket)].map(({ key }) => ({
+      bucket: alarmBucket,
+      key,
+      value: undefined,
+    }));
+    const position = await finalizeBackend(backend, [...members, ...witness, ...alarms], bumpRevision);
     const problem = reached.next
       ? undefined
       : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));

@@ -311,6 +311,23 @@ const others: Readonly<Record<string, Row>> = {
       assert.doesNotMatch(site.first.log(), /restoring/);
     },
   },
+  "a restore of 40 MB keeps to --memory-limit": {
+    async run(site) {
+      const value = "x".repeat(40_000);
+      for (let key = 0; key < 1000; key++) await site.first.client.put(`large/${key}`, value);
+      await site.write("two");
+      await site.loseDisks();
+      site.settings = { ...site.settings, "memory-limit": "96MiB" };
+      await site.start();
+      let peakBytes = 0;
+      const timer = setInterval(() => {
+        peakBytes = Math.max(peakBytes, site.first.server!.anonymousBytes());
+      }, 10);
+      await site.first.server!.logged(/restored the backup/).finally(() => clearInterval(timer));
+      assert.ok(peakBytes > 0 && peakBytes < 96 * 2 ** 20, `${peakBytes} bytes of anonymous memory`);
+      await site.serves("two");
+    },
+  },
   "a single member with `new` waits for the logged command, or restores if it is told to": {
     settings: {},
     async run(site) {

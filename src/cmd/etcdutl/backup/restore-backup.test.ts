@@ -13,6 +13,7 @@ import {
   restoreBackup,
 } from "../../../backup/restore/restore-backup.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
+import { AlarmType } from "../../../codec/gen/services.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../../codec/lease.ts";
 import { encode } from "../../../codec/messages.ts";
 import { EntryType } from "../../../codec/raftpb/entry.ts";
@@ -21,6 +22,7 @@ import { Prng } from "../../../lib/prng.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { openStopped } from "../../../server/datadir/open-stopped.ts";
 import { MvccStore } from "../../../state/mvcc/store.ts";
+import { alarmChange } from "../../../state/requests/alarm/alarm.ts";
 import { requestKinds } from "../../../state/requests/all-kinds.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
 import { verifyBackup } from "./verify-backup.ts";
@@ -164,6 +166,17 @@ describe("a restore from a backup", () => {
         `seed ${seed}, revision ${state.revision}`,
       );
     }
+  });
+
+  it("drops the alarms of the old cluster", async () => {
+    const server = await BackedUpServer.start();
+    await server.snapshot();
+    for (const type of [AlarmType.NOSPACE, AlarmType.CORRUPT])
+      await server.propose(requestKinds.alarm, alarmChange("ACTIVATE", 7n, type).bytes);
+    server.second();
+    await server.endFile();
+    assert.equal(server.states.at(-1)!.rows.match(/^alarm /gm)?.length, 2);
+    assert.doesNotMatch((await restore(server.target)).state.rows, /^alarm /m);
   });
 
   it("includes auth changes made before the next revision", async () => {
