@@ -2,23 +2,24 @@
 import { DirectoryTarget } from "./directory-target.ts";
 import { EncryptedTarget } from "./encrypted-target.ts";
 import { readKeys } from "./keys.ts";
-import type { BackupTarget } from "./target.ts";
+import type { BackupTarget, OutageWait } from "./target.ts";
 
 /**
  * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
- * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`.
+ * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`. With `wait`, S3 requests outlast outages.
  * @throws Error if `location`, the key file, or the S3 settings in the environment or ~/.aws are invalid.
  */
 export async function openTarget(
   location: string,
   keyFile = "",
   allowPlaintext = false,
+  wait?: OutageWait,
 ): Promise<EncryptedTarget> {
   const keys = keyFile === "" ? undefined : await readKeys(keyFile);
-  return new EncryptedTarget(await openLocation(location), keys, allowPlaintext);
+  return new EncryptedTarget(await openLocation(location, wait), keys, allowPlaintext);
 }
 
-async function openLocation(location: string): Promise<BackupTarget> {
+async function openLocation(location: string, wait: OutageWait | undefined): Promise<BackupTarget> {
   // The target's name appears in logs and error messages.
   if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(location)) {
     throw new Error(
@@ -31,7 +32,7 @@ async function openLocation(location: string): Promise<BackupTarget> {
   if (isDir) return new DirectoryTarget(location);
   if (scheme === "s3") {
     const { openS3Target } = await import("./s3/open-s3-target.ts");
-    return openS3Target(location);
+    return openS3Target(location, wait);
   }
   throw new Error(`invalid backup target "${location}": expected a directory or s3://bucket/prefix`);
 }

@@ -29,6 +29,9 @@ export interface BackupTarget {
 /** Chunks that are not modified after they are passed. */
 export type BackupContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
+/** Resolves when a request with a body of `bytes`, which has failed `failures` times in a row, is to be repeated. A rejection fails it. */
+export type OutageWait = (reason: string, bytes: number, failures: number) => Promise<void>;
+
 export interface ReadOptions {
   /** The content is only compared with other entries, so it need not be authenticated. */
   readonly isForComparison?: boolean;

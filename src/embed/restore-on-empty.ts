@@ -2,7 +2,7 @@
 import { join, resolve } from "node:path";
 import { openTarget } from "../backup/open-target.ts";
 import { timeText } from "../backup/plan-restore.ts";
-import type { BackupTarget } from "../backup/target.ts";
+import type { BackupTarget, OutageWait } from "../backup/target.ts";
 import { backupOnEmptyOf } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import { aborted } from "../lib/aborted.ts";
@@ -46,7 +46,7 @@ export function createRestorer(host: RestoreHost): MemberRestorer | undefined {
     dataDir: resolve(config.dataDir),
     walDir: config.walDir ? resolve(config.walDir) : undefined,
   };
-  const open = () => openTarget(backupTo, config.backupKeyFile);
+  const open = (wait?: OutageWait) => openTarget(backupTo, config.backupKeyFile, false, wait);
   const isEmpty = async (target: BackupTarget) => {
     if (config.backupOnEmpty !== "default" && !backupTo.includes("://") && !(await exists(backupTo)))
       throw new Error(`${backupTo} does not exist: mount its file system, or create it for a new cluster`);
@@ -76,7 +76,7 @@ export function createRestorer(host: RestoreHost): MemberRestorer | undefined {
         openTarget: open,
         member: { ...dirs, name, initialCluster: new Map([[name, peerUrls]]), initialClusterToken },
         timeline: timelineSettingsOf(config),
-        quietMs: Math.max(3 * config.backupDelayMs, 1000),
+        backupDelayMs: config.backupDelayMs,
         action: actionOf(config, peerUrls),
         async isNeeded(target: BackupTarget) {
           if (await isEmpty(target)) return false;
@@ -134,6 +134,12 @@ async function openRestored(host: RestoreHost, restorer: Restorer): Promise<Data
     const keepAlive = setInterval(() => {}, 60_000);
     try {
       if (await restorer.isTargetEmpty()) break;
+      // An application could neither cancel the wait nor see its reason.
+      if (signal === undefined && backupOnEmptyOf(config) === "wait") {
+        throw new Error(
+          `the data directory is empty, and ${config.backupTo} has a backup or is unreachable: set backupOnEmpty to "restore" or "ignore"`,
+        );
+      }
       const isStopped = () => signal?.aborted === true;
       await superviseRestore(restorer, { clock: systemClock, logger: logger.at("bootstrap"), isStopped });
     } finally {

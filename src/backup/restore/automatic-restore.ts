@@ -1,13 +1,14 @@
 /** Restores the latest recovery point without an operator, and retries until that succeeds. See ../DESIGN.md. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../lib/caught.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { RestoreControl } from "../../replication/raft/auto/supervise-restore.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
 import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
-import type { BackupTarget } from "../target.ts";
+import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
 import { describeWriter } from "../timeline-file.ts";
 import { type FirstTimeline, uploadFirstSnapshot } from "./first-snapshot.ts";
 import { MeteredTarget } from "./metered-target.ts";
@@ -15,11 +16,10 @@ import { type Restored, restoreBackup, revisionBump } from "./restore-backup.ts"
 
 export interface AutomaticRestoreOptions {
   /** Called for each attempt, so that a corrected key file takes effect. */
-  readonly openTarget: () => Promise<EncryptedTarget>;
+  readonly openTarget: (wait?: OutageWait) => Promise<EncryptedTarget>;
   readonly member: NewMemberOptions;
   readonly timeline: FirstTimeline;
-  /** For how long the backup must not grow. */
-  readonly quietMs: number;
+  readonly backupDelayMs: number;
   /** Runs before each attempt. Resolves with false if there is nothing to restore; a rejection is the reason to wait. */
   readonly isNeeded: (target: BackupTarget) => Promise<boolean>;
   /** The ways out of a wait, for the log. */
@@ -29,6 +29,8 @@ export interface AutomaticRestoreOptions {
 /** Failed attempts transfer about this much in the long run, or one attempt's bytes if that is more. */
 const retryBytesPerDay = 100_000_000;
 const [dayMs, minuteMs] = [86_400_000, 60_000];
+/** Every valid snapshot is larger: it starts with bbolt's two meta pages. */
+const snapshotBytesMin = 2048;
 
 /** The delay after `failures` attempts in a row that each transferred `bytes`. It reaches its limit with the fourth. */
 export function retryDelayMs(bytes: number, failures: number): number {
@@ -37,18 +39,25 @@ export function retryDelayMs(bytes: number, failures: number): number {
 }
 
 /**
- * Whether the target has neither a snapshot nor a change to a key. Stops listing at the first one.
+ * Whether no name shows that a key was ever written, and no file can be a snapshot, which may hold users. Stops listing at the first one.
  * @throws BackupTargetError if the listing fails.
  */
 export async function isTargetEmpty(target: BackupTarget): Promise<boolean> {
+  const hasData = ({ name, bytes }: ListedFile) => {
+    const file = parseName(name);
+    if (file === undefined || file.kind === "metadata") return false;
+    return file.revision > 1 || (file.kind === "snapshot" && bytes >= snapshotBytesMin);
+  };
   for (const id of (await target.directories()).filter(isTimelineId)) {
-    for await (const page of target.scan(`${id}/`, { skipSizes: true })) {
-      const files = page.flatMap(({ name }) => parseName(name) ?? []);
-      if (files.some((file) => file.kind === "snapshot" || (file.kind === "entries" && file.revision > 1)))
-        return false;
-    }
+    for await (const page of target.scan(`${id}/`)) if (page.some(hasData)) return false;
   }
   return true;
+}
+
+/** How long to watch for another writer: three of its upload intervals, less the age of the last upload if they are long. */
+export function quietMs({ histories }: Catalog, delayMs: number, wallMs: number): number {
+  const lastMs = Math.max(...histories.map(({ windows }) => windows.at(-1)?.to.atMs ?? 0));
+  return Math.max(1000, 3 * Math.min(delayMs, 10_000), 3 * delayMs - Math.max(0, wallMs - lastMs));
 }
 
 /**
@@ -60,40 +69,54 @@ export async function restoreAutomatically(
   options: AutomaticRestoreOptions,
   control: RestoreControl,
 ): Promise<Restored | undefined> {
-  const { member, timeline, quietMs, action } = options;
+  const { member, timeline, action } = options;
   const { signal, report, logger } = control;
   const target = new MeteredTarget(await options.openTarget(), signal);
-  const progress = (step: string) => report("restoring the backup", { target: target.location, step });
+  let step = "";
+  const progress = (next: string) => {
+    step = next;
+    report("restoring the backup", { target: target.location, step });
+  };
+  const wait = async (error: string, delayMs: number) => {
+    signal.throwIfAborted();
+    const fields = { error, "retry-after-seconds": Math.ceil(delayMs / 1000), action };
+    report("waiting to restore the backup", { target: target.location, ...fields });
+    await sleep(delayMs, undefined, { signal });
+    progress(step);
+  };
   const retry = async <T>(attempt: () => Promise<T>): Promise<T> => {
     for (let [failures, lastBytes] = [0, 0]; ; ) {
       const startBytes = target.bytes;
       try {
         return await attempt();
       } catch (error) {
-        signal.throwIfAborted();
         const bytes = target.bytes - startBytes;
         // An attempt that came much further than the previous one failed for another reason.
         [failures, lastBytes] = [bytes > 2 * lastBytes ? 1 : failures + 1, bytes];
-        const delayMs = retryDelayMs(bytes, failures);
-        const fields = { error: messageOf(error), "retry-after-seconds": Math.ceil(delayMs / 1000), action };
-        report("waiting to restore the backup", { target: target.location, ...fields });
-        await sleep(delayMs, undefined, { signal });
+        await wait(messageOf(error), retryDelayMs(bytes, failures));
       }
     }
   };
   return retry(async () => {
-    const opened = await options.openTarget();
+    progress("listing the target");
+    // A request that finds the link down transfers nothing, so its delay starts at seconds even if it is large.
+    const opened = await options.openTarget((reason, bytes, failures) =>
+      wait(reason, Math.min(500 * 2 ** failures, retryDelayMs(bytes, 4))),
+    );
     target.inner = opened;
     if (!(await options.isNeeded(target))) return undefined;
-    progress(`checking for ${quietMs / 1000} s that no other cluster writes to the target`);
     const catalog = await readCatalog(target, { skipSizes: true });
     checkToken(catalog, timeline);
-    await sleep(quietMs, undefined, { signal });
+    const watchMs = quietMs(catalog, options.backupDelayMs, systemClock.wallMs());
+    progress(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);
+    await sleep(watchMs, undefined, { signal });
     await control.whenAllEmpty();
     await checkUnchanged(target, catalog);
     progress("downloading");
     const source = { target, catalog, goal: {}, timeline: undefined, bumpRevision: revisionBump };
     return restoreBackup({ ...source, ...member, isAutomatic: true }, logger, async (store) => {
+      // The download may have taken hours.
+      await checkUnchanged(target, catalog);
       const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId: opened.keyIds[0] }, signal);
       // A failed upload does not repeat the download.
       return retry(async () => {

@@ -2,7 +2,9 @@
 import { homedir } from "node:os";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import type { OutageWait } from "../target.ts";
 import { RotatingCredentials } from "./credentials.ts";
+import { outlastOutages } from "./outlast-outages.ts";
 import { usePayloadDigests } from "./payload-digests.ts";
 import { Secrets } from "./s3-error.ts";
 import { S3Target } from "./s3-target.ts";
@@ -15,14 +17,16 @@ type Profile = Readonly<Record<string, string | undefined>>;
  * Reads the environment and ~/.aws (docs/operations/backup.md lists the settings). Sends no request to S3.
  * @throws Error if `url` names no bucket or a setting is invalid.
  */
-export async function openS3Target(url: string): Promise<S3Target> {
+export async function openS3Target(url: string, wait?: OutageWait): Promise<S3Target> {
   const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
   if (bucket === undefined) {
     throw new Error(`invalid backup target "${url}": expected s3://bucket or s3://bucket/prefix`);
   }
   const secrets = new Secrets();
+  const client = await createClient(secrets);
+  if (wait) outlastOutages(client, secrets, wait);
   return new S3Target({
-    client: await createClient(secrets),
+    client,
     secrets,
     bucket,
     prefix: prefix === undefined || prefix === "" ? "" : `${prefix.replace(/\/+$/, "")}/`,

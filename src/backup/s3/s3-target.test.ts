@@ -48,6 +48,31 @@ describe("S3 target", () => {
     assert.equal(s3.multiparts.size, 0);
   });
 
+  it("keeps the progress of an upload and a download through outages, if it is told to wait", async () => {
+    const waitedBytes: number[] = [];
+    let state: "up" | "down" | "up again" = "up";
+    const target = await openTarget(`s3://${s3.bucket}/outages`, "", false, async (_, bytes, failures) => {
+      waitedBytes.push(bytes);
+      if (failures === 2) state = "up again";
+    });
+    s3.fault = ({ query }) =>
+      state === "up" && query.get("partNumber") === "2" ? errorResponse(502, "BadGateway") : undefined;
+    await create(target, "a/file", multipartBytes);
+    state = "up";
+    const ranges: (string | undefined)[] = [];
+    s3.fault = ({ headers }) => {
+      if (state === "down") return "lose response";
+      ranges.push(headers.range);
+      if (state === "up again") return undefined;
+      state = "down";
+      return "half a response";
+    };
+    await assertContent(target, "a/file", multipartBytes);
+    assert.deepEqual(ranges.map(Boolean), [false, true]);
+    assert.deepEqual(waitedBytes, [1000, 1000, 0, 0]);
+    await assert.rejects(readAll(target, "a/missing"), { isMissing: true });
+  });
+
   it("aborts only its own abandoned multipart uploads, on every page", async () => {
     const target = await fresh();
     const dir = `prefix/${prefixes}`;

@@ -3,6 +3,8 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { openTarget } from "../../backup/open-target.ts";
+import { TestBackup } from "../../backup/testing/test-backup.ts";
 import { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { Etcd } from "./index.ts";
@@ -126,6 +128,20 @@ describe("the library", () => {
     await ended;
     await assert.rejects(first!.client.kv.get("who"), /the client is closed/);
     await assert.rejects(fetch(`${first!.endpoint}/version`));
+  });
+
+  it("rejects a start that would wait for an operator beside a backup", { timeout }, async () => {
+    const dir = mkdtempSync(join(tmpdir(), "etclite-backups-"));
+    try {
+      const target = await openTarget(join(dir, "backups"));
+      const backup = new TestBackup();
+      backup.timeline({}, "snapshot 1");
+      for (const [name, bytes] of backup.target.files) await target.create(name, [bytes], bytes.length);
+      const starting = Etcd.start({ dataDir: join(dir, "data"), backupTo: target.location });
+      await assert.rejects(starting, /has a backup or is unreachable: set backupOnEmpty/);
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
   });
 
   it("persists data in a data directory", { timeout }, async () => {

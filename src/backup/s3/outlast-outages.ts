@@ -1,0 +1,24 @@
+/** Repeats single requests while S3 is unreachable, so that a long transfer keeps its progress on a link that drops. */
+import type { S3Client } from "@aws-sdk/client-s3";
+import type { OutageWait } from "../target.ts";
+import { reasonOf, type Secrets, statusOf } from "./s3-error.ts";
+
+/** No response, or one from a gateway. Status 500 may concern a single object, and never end. */
+const isOutage = (error: unknown): boolean => [undefined, 502, 503, 504].includes(statusOf(error));
+
+export function outlastOutages(client: S3Client, secrets: Secrets, wait: OutageWait): void {
+  client.middlewareStack.add(
+    (next) => async (args) => {
+      const bytes = (args.input as { Body?: Uint8Array }).Body?.length ?? 0;
+      for (let failures = 1; ; failures++) {
+        try {
+          return await next(args);
+        } catch (error) {
+          if (!isOutage(error) || (error as Error).name === "AbortError") throw error;
+          await wait(secrets.redact(reasonOf(error)), bytes, failures);
+        }
+      }
+    },
+    { step: "initialize", priority: "high", name: "outlastOutages" },
+  );
+}
