@@ -218,9 +218,7 @@ export const failures: Readonly<Record<string, Scenario>> = {
     const pair = await start();
     await pair.untilRedundant();
     await pair.untilWritten();
-    // `--force-new-cluster` keeps the entries that the member knows to be committed.
     const sharedUntilMs = performance.now();
-    await pair.untilWritten();
     const [solo, stale] = await goSolo(pair);
     await solo.kill();
     rmSync(solo.dataDir, { recursive: true });

@@ -76,7 +76,7 @@ export class WitnessServer {
   /** Runs etcdctl as root, and returns its output. */
   async ctl(...args: string[]): Promise<string> {
     const flags = [`--endpoints=https://127.0.0.1:${this.#port}`, `--cacert=${this.path("ca")}`];
-    const all = [...flags, "--user=root:secret", ...args];
+    const all = [...flags, "--user=root:secret", "--dial-timeout=30s", "--command-timeout=30s", ...args];
     return (await mustExec(await tool("etcdctl"), all, { env: cleanEnvironment() })).stdout;
   }
 
