@@ -13,8 +13,6 @@ const leftOut = [
   "listRecoveryPoints",
   "defragmentMember",
   "transferLeadership",
-  "witnessStatus",
-  "removeWitness",
 ];
 
 describe("the exported method descriptors", () => {
