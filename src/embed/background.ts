@@ -40,6 +40,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
     }),
     new CertificateWatch({
       identities: [tls.client, tls.peer].filter((identity) => identity !== undefined),
+      witnessCertFile: config.witnessCert,
       clock: systemClock,
       logger: logger.at("tls"),
       metrics,

@@ -82,3 +82,24 @@ it("accepts certificates with host names but no subject", async () => {
     [""],
   );
 });
+
+it("warns about the witness's client certificate on a member without TLS", async () => {
+  const authority = await TestCa.create();
+  await dir.putPair("site", await authority.issue({ commonName: "site", untilDays: 20.5 }));
+  const [clock, logger] = [new ClockFromNow(), recordingLogger()];
+  const witnessCertFile = dir.path("site.crt");
+  const watch = new CertificateWatch({
+    identities: [],
+    witnessCertFile,
+    clock,
+    logger,
+    metrics: new Metrics(),
+  });
+  await clock.advance(60_000);
+  while (clock.pendingTimers === 0) await new Promise((later) => setImmediate(later));
+  watch.stop();
+  assert.deepEqual(
+    logger.lines.map(({ fields }) => `${fields["endpoint"]} ${fields["subject"]} ${fields["days-left"]}`),
+    ["witness CN=site 20"],
+  );
+});

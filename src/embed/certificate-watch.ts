@@ -2,7 +2,9 @@
  * Reports certificate expiry as a metric, and logs a warning at startup and daily during the last 30 days.
  * The files are reloaded, so renewing a certificate stops the warnings.
  */
+
 import type { X509Certificate } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Labels, Metrics } from "../lib/metrics.ts";
@@ -24,6 +26,8 @@ interface CertificateExpiry {
 
 export interface CertificateWatchOptions {
   readonly identities: readonly TlsIdentity[];
+  /** `--witness-cert`. It is first checked after one poll interval. */
+  readonly witnessCertFile?: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -34,6 +38,7 @@ export class CertificateWatch {
   #certificates: readonly CertificateExpiry[] = [];
   /** Monotonic time of the last warning, keyed by the certificate's labels. */
   #warnedMs = new Map<string, number>();
+  #witnessCertificates: readonly CertificateExpiry[] = [];
   #timer: Timer | undefined;
   #isStopped = false;
 
@@ -41,7 +46,7 @@ export class CertificateWatch {
     this.#options = options;
     const { clock, metrics } = options;
     this.#check();
-    if (this.#certificates.length === 0) return;
+    if (this.#certificates.length === 0 && !options.witnessCertFile) return;
     metrics.collected(
       "gauge",
       "etclite_certificate_days_left",
@@ -58,7 +63,8 @@ export class CertificateWatch {
 
   #scheduleCheck(): void {
     this.#timer = this.#options.clock.after(pollIntervalMs, () => {
-      Promise.all(this.#options.identities.map((identity) => identity.refresh())).then(() => {
+      const refreshed = this.#options.identities.map((identity) => identity.refresh());
+      Promise.all([...refreshed, this.#readWitnessCertificate()]).then(() => {
         if (this.#isStopped) return;
         this.#check();
         this.#scheduleCheck();
@@ -66,9 +72,18 @@ export class CertificateWatch {
     });
   }
 
+  /** Never rejects. The witness's own check reports a file that is unreadable or invalid. */
+  async #readWitnessCertificate(): Promise<void> {
+    const file = this.#options.witnessCertFile;
+    if (!file) return;
+    this.#witnessCertificates = await readFile(file, "utf8")
+      .then((pem) => expiriesInPem({ endpoint: "witness", use: "client", file }, pem))
+      .catch(() => this.#witnessCertificates);
+  }
+
   #check(): void {
     const { identities, clock, logger } = this.#options;
-    this.#certificates = identities.flatMap(expiriesOf);
+    this.#certificates = [...identities.flatMap(expiriesOf), ...this.#witnessCertificates];
     const nowMs = clock.wallMs();
     const warnedMs = new Map<string, number>();
     for (const { labels, expiryMs } of this.#certificates) {
