@@ -258,7 +258,8 @@ async function openServer(startup: Startup, options: RaftServerOptions): Promise
   const witnessStore = witness ?? startup.witnessStore;
   const server = await (startup.shared?.createServer ?? createRaftServer)({ ...options, witnessStore });
   shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
-  if (witnessStore) registerWitnessMetrics(metrics, witnessOf(server)!);
+  const control = witnessOf(server);
+  if (control) registerWitnessMetrics(metrics, control);
   return server;
 }
 

@@ -17,9 +17,9 @@ export async function openWitnessStore(config: Config): Promise<OnDemandStore> {
 export function registerWitnessMetrics(metrics: Metrics, witness: Pick<WitnessControl, "status">): void {
   const gauge = (name: string, help: string, field: "isSolo" | "isReachable" | "canTakeOver") =>
     metrics.collected("gauge", `etclite_witness_${name}`, help, () => {
-      // There is no location after `witness remove`.
-      const { location: store, [field]: value } = witness.status;
-      return store === undefined ? [] : [[{ store }, Number(value)]];
+      // A member that lacks `--witness` must raise the alerts too, if its cluster has one.
+      const { location, witnessId, [field]: value } = witness.status;
+      return (location ?? witnessId) === undefined ? [] : [[{ store: location ?? "" }, Number(value)]];
     });
   gauge("reachable", "Whether this member's latest request to the witness succeeded.", "isReachable");
   gauge("solo", "Whether this member leads without its peer, so that new writes have one copy.", "isSolo");

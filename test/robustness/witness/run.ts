@@ -8,7 +8,7 @@ import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { type Context, documentedFailures, failures } from "./failures.ts";
 import { Pair } from "./pair.ts";
-import { WitnessServer } from "./test-witness.ts";
+import { WitnessServer, witnessMetric } from "./test-witness.ts";
 
 const { options, binary, dir } = setUpSuite(
   "witness",
@@ -82,10 +82,21 @@ async function stopTogether({ start, hub }: Context): Promise<void> {
   await pair.cluster.startAll();
 }
 
+async function droppedSetting({ start }: Context): Promise<void> {
+  const pair = await start();
+  const [, follower] = await pair.roles();
+  await follower.stop();
+  const blank = { witness: "", "witness-cacert": "", "witness-user": "", "witness-password-file": "" };
+  await pair.cluster.startMember(follower, "new", blank);
+  await follower.ready();
+  assert.equal(await witnessMetric(follower.clientPort, "reachable"), 0);
+}
+
 const scenarios = {
   ...failures,
   "A healthy pair sends the witness less than 1 MB a day": traffic,
   "Members that are shut down together do not go solo": stopTogether,
+  "A member that has lost its settings raises an alert": droppedSetting,
   "Wrong credentials are reported": wrongCredentials,
 };
 

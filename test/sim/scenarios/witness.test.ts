@@ -285,6 +285,17 @@ describe("a pair with a witness", () => {
     assert.equal(await client.get(follower, "a"), "2");
   });
 
+  it("offers a solo leader without a record a way out that needs no forced start", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    witness.stored = undefined;
+    assert.match((await client.wait(witnessOf(leader).inspectHere())).problem!, /member remove/);
+    await client.call(leader, "memberRemove", { ID: follower.id! });
+    await cluster.run(2_000);
+    leader.crash("power");
+    leader.start();
+    assert.ok((await pair.pauseMs(leader)) < 3_000);
+  });
+
   it("deletes a record that was rolled back", async () => {
     const { pair, client, witness, leader, follower } = await started();
     const { stored } = witness;
@@ -295,6 +306,16 @@ describe("a pair with a witness", () => {
     assert.equal(witness.stored, undefined);
     follower.start();
     await pair.redundant();
+  });
+
+  it("does not take its location back from a cluster with the same member IDs", async () => {
+    const { cluster, client, witness, leader } = await started();
+    const stored = { value: JSON.stringify({ ...witness.record, id: "1" }), version: "x" };
+    witness.stored = stored;
+    await client.wait(witnessOf(leader).inspect());
+    await cluster.run(5_000);
+    assert.equal(witness.stored, stored);
+    assert.match(witnessOf(leader).status.problem!, /belongs to another cluster/);
   });
 
   const obstacles: [RegExp, (cluster: SimCluster) => void][] = [
@@ -334,6 +355,8 @@ describe("a pair with a witness", () => {
     await cluster.until("the learner to catch up", () => learner.server?.isLearner === true);
     await cluster.run(1_000);
     const views = await client.wait(witnessOf(learner).inspect());
+    // It exports no metrics then.
+    assert.equal(witnessOf(learner).status.location, undefined);
     await client.wait(learner.stop());
     await cluster.run(1_000);
     assert.equal(witness.record!.term, 0);

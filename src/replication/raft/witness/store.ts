@@ -36,9 +36,9 @@ export interface WitnessStatus {
   /** Hexadecimal. */
   readonly memberId: string;
   readonly name: string;
-  /** The witness's ID in Raft's configuration; undefined if the cluster has no witness. */
+  /** The witness's ID in Raft's configuration; undefined if the cluster has no witness, or on a learner. */
   readonly witnessId: string | undefined;
-  /** The store's `displayName`; undefined if this member has no `--witness`. */
+  /** The store's `displayName`; undefined if this member has no `--witness`, or is a learner. */
   readonly location: string | undefined;
   /** Whether this member's latest request to the store succeeded. */
   readonly isReachable: boolean;

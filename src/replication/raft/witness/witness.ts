@@ -50,6 +50,8 @@ export class Witness implements WitnessControl {
   #register: WitnessRegister | undefined;
   /** The record that this member has created. It adds no other, so two clusters never share one. */
   #createdId: string | undefined;
+  /** The record that has overwritten this cluster's. Its writer can have the same member IDs, if it has the same flags. */
+  #foreignId: string | undefined;
   /** Why this leader's latest attempt to add or replace the witness failed. */
   #obstacle: string | undefined;
   /** The term in which the witness last rejected this member. */
@@ -75,8 +77,8 @@ export class Witness implements WitnessControl {
 
   get status(): WitnessStatus {
     const { cluster, node, settings, witnessStore } = this.#options;
-    const { witnessId } = cluster;
-    const register = this.#register;
+    const witnessId = cluster.isLearner ? undefined : cluster.witnessId;
+    const register = cluster.isLearner ? undefined : this.#register;
     const problem = witnessId === undefined ? this.#obstacle : (this.#recordProblem ?? this.#logProblem);
     return {
       memberId: formatId(cluster.localId),
@@ -250,7 +252,10 @@ export class Witness implements WitnessControl {
     if (isCurrent || this.#storeProblem) return this.#storeProblem;
     const cause =
       "the witness's record was deleted or overwritten, and grants nothing. It is replaced once both members run with the same --witness";
-    return this.#options.node.leader === noMember ? `${cause}. ${lastResort}` : cause;
+    const { isSolo, leader } = this.#options.node;
+    if (isSolo)
+      return `${cause}. If the peer is gone for good, run \`etclite ctl member remove\` for it before this member restarts`;
+    return leader === noMember ? `${cause}. ${lastResort}` : cause;
   }
 
   get #logProblem(): string | undefined {
@@ -331,6 +336,7 @@ export class Witness implements WitnessControl {
     if (node.term !== term || node.role !== "leader") return;
     logger.warn("replacing the witness, whose record is missing or invalid", { "record-term": record?.term });
     await changes().changeWitness("remove", witnessId);
+    this.#foreignId = record?.id;
   }
 
   async #add(register: WitnessRegister, peer: Member): Promise<void> {
@@ -340,8 +346,8 @@ export class Witness implements WitnessControl {
     // The previous leader's addition has been applied meanwhile.
     if (cluster.witnessId !== undefined) return;
     if (record === undefined || record.id !== this.#createdId) {
-      const creator = record && parseId(record.holder);
-      if (creator !== undefined && cluster.member(creator) === undefined && !cluster.isRemoved(creator))
+      const isKnown = (id: MemberId) => cluster.member(id) !== undefined || cluster.isRemoved(id);
+      if (record !== undefined && (record.id === this.#foreignId || !isKnown(parseId(record.holder))))
         throw new Error(
           "its record belongs to another cluster: choose another location, or delete the record",
         );
