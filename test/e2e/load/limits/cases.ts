@@ -89,7 +89,8 @@ const kv: Case[] = [
   {
     name: "KV/Txn with too many operations",
     request: () => ({ success: times(700_000, () => ({})) }),
-    error: /too many operations/,
+    // JSON reaches its limit on the number of values first.
+    error: /too many operations|a JSON request is larger than \d+ values/,
   },
   {
     name: "Watch/Watch of large values",
