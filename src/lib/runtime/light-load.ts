@@ -7,6 +7,8 @@ import type { Clock } from "../clock.ts";
 const pollIntervalMs = 1_000;
 /** A thread is busy from this many units of work between two polls. Work is counted, not timed, so that a slow CPU is quiet too. */
 export const busyWork = 200;
+/** The work of one step of a long operation, which handles a few hundred rows. */
+export const workPerStep = 5;
 /** It is also busy if the process uses this fraction of a core, which covers the work that is not counted. */
 const busyCpuFraction = 1 / 2;
 /** Quiet polls between collections. The runtime would wait for several MiB of garbage. */

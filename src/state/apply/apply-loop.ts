@@ -8,7 +8,7 @@ import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { noteWork } from "../../lib/runtime/light-load.ts";
+import { noteWork, workPerStep } from "../../lib/runtime/light-load.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";
@@ -148,6 +148,7 @@ export class ApplyLoop {
       if (this.#steps) {
         const step = this.#steps.next();
         if (!step.done) {
+          noteWork(workPerStep);
           this.#blockedBy = step.value;
           if (this.#blockedBy) return;
           if (clock.iterationBudget.isOver()) return;
