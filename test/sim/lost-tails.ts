@@ -61,6 +61,10 @@ export class LostTails {
     if (cluster.running.some(({ node }) => (node?.confState.voters.length ?? 0) < 2)) return false;
     const isStoreAhead = (member: SimMember) =>
       member.isUp && member.stores!.current.position.appliedIndex > savedIndexes.get(member)!;
+    // What a solo leader loses is gone for good, until its peer has an entry of a later term.
+    const soloTerm = cluster.witness?.record?.term;
+    if (soloTerm && !cluster.members.every(({ isUp, node }) => isUp && node!.lastTerm > soloTerm))
+      return false;
     const candidates = [...savedIndexes.keys()].filter(isStoreAhead);
     if (candidates.length === 0) return false;
     const victim = random.pick(candidates);

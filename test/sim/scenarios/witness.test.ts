@@ -445,6 +445,7 @@ describe("a pair with a witness", () => {
     leader.start();
     assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
     assert.deepEqual(cluster.witness!.record, record);
+    pair.assertLogged(/lost the end of its WAL after it led alone/);
     follower.start();
     await pair.redundant();
     assert.equal(await client.get(follower, "a"), "3");

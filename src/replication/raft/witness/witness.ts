@@ -229,10 +229,14 @@ export class Witness implements WitnessControl {
    * that was solo when it stopped has the better copy in any case.
    */
   get #awaitsPeer(): boolean {
-    const { clock, cluster, node } = this.#options;
+    const { clock, node } = this.#options;
+    return !this.#isHolderSince(node.lastTerm) && clock.monotonicMs() < this.#startEndMs;
+  }
+
+  /** Whether the witness has elected this member for `term` or a later one. */
+  #isHolderSince(term: number): boolean {
     const record = this.#register?.record;
-    const wasSolo = record?.holder === formatId(cluster.localId) && record.term >= node.lastTerm;
-    return !wasSolo && clock.monotonicMs() < this.#startEndMs;
+    return record?.holder === formatId(this.#options.cluster.localId) && record.term >= Math.max(term, 1);
   }
 
   async #probe(): Promise<void> {
@@ -291,8 +295,14 @@ export class Witness implements WitnessControl {
 
   async #check(): Promise<void> {
     const { cluster, node, clock } = this.#options;
+    const { isRecovering, lastTerm } = node;
     this.#isChecking = true;
     await this.#probe();
+    if (isRecovering && this.#isHolderSince(lastTerm)) {
+      const reason =
+        "its peer may lack those writes too, and their revisions are then used again. Restart the clients that watch or cache keys";
+      this.#log("error", "this member has lost the end of its WAL after it led alone", reason);
+    }
     try {
       if (node.role === "leader") await this.#reconcile();
       // A leader without `--witness` would not report that.
