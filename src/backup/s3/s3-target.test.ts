@@ -7,7 +7,7 @@ import { errorResponse, type S3Fault, SmallS3 } from "../testing/small-s3.ts";
 import { listAll, targetSuite } from "../testing/target-suite.ts";
 
 /** Two parts. */
-const multipartBytes = 8 * 1024 * 1024 + 1000;
+const multipartBytes = 5 * 1024 * 1024 + 1000;
 const pattern = Buffer.from(Array.from({ length: 251 }, (_, index) => index));
 const contentOf = (bytes: number): Buffer => Buffer.alloc(bytes, pattern);
 const create = (target: BackupTarget, name: string, bytes: number): Promise<void> =>

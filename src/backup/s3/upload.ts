@@ -17,8 +17,8 @@ import { digest } from "./payload-digests.ts";
 import { mayBeUnsupportedHeader } from "./s3-error.ts";
 
 const mebibyte = 1024 * 1024;
-/** S3 requires at least 5 MiB, except for the last part. */
-const partBytesMin = 8 * mebibyte;
+/** The least that S3 allows. Small parts save memory, and are more likely to pass between two outages. */
+const partBytesMin = 5 * mebibyte;
 /** S3's limit per object. */
 const partsMax = 10_000;
 /** Parts in flight. One more part is buffered meanwhile. */
@@ -176,19 +176,17 @@ async function* inParts(
   content: AsyncIterable<Uint8Array>,
   partBytes: number,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  let buffered: Uint8Array[] = [];
-  let missingBytes = partBytes;
+  let [part, bytes] = [new Uint8Array(partBytes), 0];
   for await (const chunk of content) {
     for (let offset = 0; offset < chunk.length; ) {
-      const taken = chunk.subarray(offset, offset + missingBytes);
-      buffered.push(taken);
+      const taken = chunk.subarray(offset, offset + partBytes - bytes);
+      part.set(taken, bytes);
       offset += taken.length;
-      missingBytes -= taken.length;
-      if (missingBytes > 0) continue;
-      yield concatBytes(buffered);
-      buffered = [];
-      missingBytes = partBytes;
+      bytes += taken.length;
+      if (bytes < partBytes) continue;
+      yield part;
+      [part, bytes] = [new Uint8Array(partBytes), 0];
     }
   }
-  if (buffered.length > 0) yield concatBytes(buffered);
+  if (bytes > 0) yield part.subarray(0, bytes);
 }
