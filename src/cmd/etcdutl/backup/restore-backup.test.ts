@@ -4,9 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { readCatalog } from "../../../backup/catalog.ts";
+import { EncryptedTarget } from "../../../backup/encrypted-target.ts";
 import { EntriesWriter } from "../../../backup/entries-file.ts";
 import { formatName, parseName } from "../../../backup/names.ts";
 import { CorruptSnapshotError } from "../../../backup/read-snapshot.ts";
+import { restoreAutomatically } from "../../../backup/restore/automatic-restore.ts";
 import {
   type BackupRestoreOptions,
   type Restored,
@@ -166,6 +168,42 @@ describe("a restore from a backup", () => {
         `seed ${seed}, revision ${state.revision}`,
       );
     }
+  });
+
+  it("starts no second history if the old cluster writes during an automatic restore's download", async () => {
+    const server = await BackedUpServer.start();
+    await server.snapshot();
+    const write = async () => {
+      await server.propose(requestKinds.put, encode("PutRequest", { key: bytesOf("a") }));
+      server.second();
+      await server.endFile();
+    };
+    await write();
+    const [abort, errors] = [new AbortController(), [] as unknown[]];
+    const target = new EncryptedTarget(server.target, undefined);
+    const read = target.read.bind(target);
+    target.read = async function* (name) {
+      if (name.includes("snapshot-")) await write();
+      yield* read(name);
+    };
+    const dirs = { dataDir: join(dir, "automatic"), walDir: undefined };
+    const initialCluster = new Map([["b", ["http://b:2380"]]]);
+    const member = { ...dirs, name: "b", initialCluster, initialClusterToken: "token" };
+    const settings = { member, timeline: { memberName: "b" }, backupDelayMs: 0, action: "" };
+    const restoring = restoreAutomatically(
+      { ...settings, openTarget: async () => target, isNeeded: async () => true },
+      {
+        signal: abort.signal,
+        logger: silentLogger,
+        whenAllEmpty: async () => {},
+        report(_, { error }) {
+          if (error !== undefined) abort.abort(errors.push(error));
+        },
+      },
+    );
+    await assert.rejects(restoring);
+    assert.match(errors.join(), /still growing/);
+    assert.equal((await readCatalog(target)).timelines.size, 1);
   });
 
   it("drops the alarms of the old cluster", async () => {
