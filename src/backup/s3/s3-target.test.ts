@@ -48,7 +48,7 @@ describe("S3 target", () => {
     assert.equal(s3.multiparts.size, 0);
   });
 
-  it("keeps the progress of an upload and a download through outages, if it is told to wait", async () => {
+  it("keeps the progress of an upload and a download through outages", async () => {
     const waitedBytes: number[] = [];
     let state: "up" | "down" | "up again" = "up";
     const target = await openTarget(`s3://${s3.bucket}/outages`, "", false, async (_, bytes, failures) => {

@@ -35,7 +35,7 @@ const mebibyte = 1024 * 1024;
 
 const settings: StateMachineSettings = {
   isOffline: true,
-  storeLimits: { memtableBytes: 4 * mebibyte, memtableDelayMs: 1000, overlayBytesMax: 16 * mebibyte },
+  storeLimits: { memtableBytes: 2 * mebibyte, memtableDelayMs: 1000, overlayBytesMax: 6 * mebibyte },
   snapshotCount: Number.POSITIVE_INFINITY,
   cacheBytes: 4 * mebibyte,
   rowCacheBytes: 0,

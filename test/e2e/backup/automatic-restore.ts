@@ -317,14 +317,15 @@ const others: Readonly<Record<string, Row>> = {
       for (let key = 0; key < 1000; key++) await site.first.client.put(`large/${key}`, value);
       await site.write("two");
       await site.loseDisks();
-      site.settings = { ...site.settings, "memory-limit": "96MiB" };
+      site.settings = { ...site.settings, "memory-limit": "64MiB" };
       await site.start();
       let peakBytes = 0;
       const timer = setInterval(() => {
         peakBytes = Math.max(peakBytes, site.first.server!.anonymousBytes());
       }, 10);
       await site.first.server!.logged(/restored the backup/).finally(() => clearInterval(timer));
-      assert.ok(peakBytes > 0 && peakBytes < 96 * 2 ** 20, `${peakBytes} bytes of anonymous memory`);
+      console.log(`     peak: ${Math.round(peakBytes / 2 ** 20)} MiB`);
+      assert.ok(peakBytes > 0 && peakBytes < 64 * 2 ** 20, `${peakBytes} bytes of anonymous memory`);
       await site.serves("two");
     },
   },
