@@ -317,7 +317,9 @@ const others: Readonly<Record<string, Row>> = {
       for (let key = 0; key < 1000; key++) await site.first.client.put(`large/${key}`, value);
       await site.write("two");
       await site.loseDisks();
-      site.settings = { ...site.settings, "memory-limit": "64MiB" };
+      // The S3 client and the parts of an upload do not fit in the smallest limit. See docs/operations/memory.md.
+      const limitMiB = site.target.name.startsWith("s3:") ? 96 : 64;
+      site.settings = { ...site.settings, "memory-limit": `${limitMiB}MiB` };
       await site.start();
       let peakBytes = 0;
       const timer = setInterval(() => {
@@ -325,7 +327,7 @@ const others: Readonly<Record<string, Row>> = {
       }, 10);
       await site.first.server!.logged(/restored the backup/).finally(() => clearInterval(timer));
       console.log(`     peak: ${Math.round(peakBytes / 2 ** 20)} MiB`);
-      assert.ok(peakBytes > 0 && peakBytes < 64 * 2 ** 20, `${peakBytes} bytes of anonymous memory`);
+      assert.ok(peakBytes > 0 && peakBytes < limitMiB * 2 ** 20, `${peakBytes} bytes of anonymous memory`);
       await site.serves("two");
     },
   },
