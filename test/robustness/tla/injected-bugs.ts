@@ -17,6 +17,7 @@ export const detectableBugs: ReadonlyMap<string, DetectableBug> = new Map([
 ]);
 
 export const undetectableBugs: readonly string[] = [
+  "vote with a lost WAL tail",
   "skip read index",
   "read own state",
   "stale compares",
