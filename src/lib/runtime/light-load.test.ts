@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../testing/fake-clock.ts";
-import { busyWork, noteWork, shrinkUnderLightLoad } from "./light-load.ts";
+import { busyWork, compileBriefly, noteWork, shrinkUnderLightLoad } from "./light-load.ts";
 
 const MiB = 1024 * 1024;
 
@@ -52,6 +52,15 @@ describe("shrinkUnderLightLoad", () => {
     state.usedMiB += 1;
     await run(45, 50);
     assert.equal(state.discards, 2, "less garbage is tolerated");
+    stop();
+  });
+
+  it("compiles on request until the next poll, even then", async () => {
+    const { state, run, stop } = start(false);
+    compileBriefly();
+    assert.equal(state.isSuspended, false);
+    await run(1, 0);
+    assert.equal(state.isSuspended, true);
     stop();
   });
 

@@ -34,11 +34,21 @@ export interface ThreadEngine {
 let work = 0;
 /** Set while compilation is suspended. */
 let resume: (() => void) | undefined;
+/** Set while the thread adapts to its load. */
+let engineInUse: ThreadEngine | undefined;
 
 /** Reports units of work, such as messages, log entries or milliseconds of a long read. Compilation resumes without waiting for a poll. */
 export function noteWork(units: number): void {
   work += units;
   if (work >= busyWork) resume?.();
+}
+
+/**
+ * Allows compilation until the next poll, at any load and memory limit. Call it before a small amount of code that would
+ * block the event loop if it were interpreted, such as a cipher.
+ */
+export function compileBriefly(): void {
+  engineInUse?.suspendCompilation(false);
 }
 
 /** Adapts the calling thread's engine to its load, until `stop` is called. Without `mayCompile`, a busy thread is interpreted too. */
@@ -55,6 +65,7 @@ export function shrinkUnderLightLoad(
   let baseBytes: number | undefined = 0;
   let timer = clock.after(pollIntervalMs, poll);
   work = 0;
+  engineInUse = engine;
   setQuiet(true);
   function setQuiet(isQuiet: boolean): void {
     resume = isQuiet ? () => setQuiet(false) : undefined;
@@ -85,7 +96,7 @@ export function shrinkUnderLightLoad(
   return {
     stop() {
       timer.cancel();
-      resume = undefined;
+      resume = engineInUse = undefined;
       engine.suspendCompilation(false);
     },
   };

@@ -23,8 +23,8 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
   const checkpoint = join(first.dataDir, "member", checkpointFileName);
   writeFileSync(keyFile, await generateKeyFile());
 
-  /** Returns the peak of the anonymous memory in MiB. */
-  const measure = async (name: string, ...flags: string[]): Promise<number> => {
+  /** `peak` is that of the anonymous memory, in MiB. */
+  const measure = async (name: string, ...flags: string[]) => {
     const { clientPort, peerPort } = first;
     const server = await ServerProcess.ready({
       binary,
@@ -40,12 +40,16 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
     };
     await eventually("the snapshot is verified", isVerified, { intervalMs: 50, timeoutMs: 600_000 });
     const delays = delayText(await (await fetch(`${server.url}/metrics`)).text());
-    console.log(`     ${name}: ${server.cpuSeconds()} s of CPU, ${peak} MiB; event loop delay: ${delays}`);
+    const cpuSeconds = server.cpuSeconds();
+    console.log(`     ${name}: ${cpuSeconds} s of CPU, ${peak} MiB; event loop delay: ${delays}`);
     await server.stop();
     for (const path of [target, checkpoint]) rmSync(path, { recursive: true });
-    return peak;
+    return { peak, cpuSeconds };
   };
-  const plainPeak = await measure("plaintext");
-  const peak = await measure("encrypted", `--backup-key-file=${keyFile}`);
+  const { peak: plainPeak } = await measure("plaintext");
+  const { peak, cpuSeconds } = await measure("encrypted", `--backup-key-file=${keyFile}`);
   assert.ok(peak <= plainPeak + 64, `encryption needs ${peak - plainPeak} MiB`);
+  // Such a member compiles nothing but the cipher, which is many times slower in the interpreter.
+  const small = await measure("encrypted at 64 MiB", `--backup-key-file=${keyFile}`, "--memory-limit=64MiB");
+  assert.ok(small.cpuSeconds < 3 * cpuSeconds, `${small.cpuSeconds} s of CPU against ${cpuSeconds} s`);
 }
