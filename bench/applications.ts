@@ -27,6 +27,7 @@ const cpu: Quantity = {
   unit: "µs",
   digits: 1,
   meanGoal: { ratioMax: 0.5 },
+  goalsByWorkload: { "json-put": { ratioMax: 0.35 }, "json-get": { ratioMax: 0.35 } },
 };
 const p99: Quantity = { field: "p99Ms", title: "p99 latency", unit: "ms", digits: 1, goal: { ratioMax: 1 } };
 const peakRss: Quantity = { field: "peakRssMiB", title: "peak RSS", unit: "MiB", goal: { ratioMax: 2 } };

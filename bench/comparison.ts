@@ -8,6 +8,8 @@ export interface Column<Field extends string> extends Metric {
   readonly isHigherBetter?: boolean;
   /** The goal for the geometric mean. `goal` applies to each workload. */
   readonly meanGoal?: Metric["goal"];
+  /** Replaces `goal` for the workloads that it names. */
+  readonly goalsByWorkload?: Readonly<Record<string, Metric["goal"]>>;
 }
 
 export interface Comparison<Field extends string> {
@@ -64,7 +66,7 @@ type Table = Omit<Comparison<string>, "measure">;
 
 function metricOf({ title }: Table, row: string, column: Column<string>): Metric {
   const { unit, digits = 0 } = column;
-  const goal = row === meanRow ? column.meanGoal : column.goal;
+  const goal = row === meanRow ? column.meanGoal : (column.goalsByWorkload?.[row] ?? column.goal);
   return { title: `${title}, ${row}, ${column.title}`, unit, digits, goal, hasOwnTable: true };
 }
 
