@@ -12,6 +12,7 @@ import { IterationClock } from "../lib/iteration-clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { DiskSteps } from "../lib/steps.ts";
 import { etcdVersion } from "../lib/versions.ts";
+import { waitAtMost } from "../lib/wait-at-most.ts";
 import { LeaderCalls } from "../replication/leader-calls.ts";
 import {
   type LogFactory,
@@ -37,7 +38,7 @@ import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
-import { MemberMaintenance, withinOneSecond } from "./members/member-maintenance.ts";
+import { MemberMaintenance, stepDownMsMax } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
 import { publish } from "./members/publisher.ts";
@@ -221,8 +222,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.corruptionChecks.stop();
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
-      await withinOneSecond(this.clock, this.#stepDown());
-      if (this.log.leave) await withinOneSecond(this.clock, this.log.leave());
+      await waitAtMost(this.clock, stepDownMsMax, this.#stepDown());
+      if (this.log.leave) await waitAtMost(this.clock, stepDownMsMax, this.log.leave());
     }
     this.#isStopping = true;
     this.corruption.stop();

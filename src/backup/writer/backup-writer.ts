@@ -2,8 +2,10 @@
  * Writes the backup while this member is the leader. No client request waits for it: entries are read from the log, and a slow target
  * only increases the part of the log that is retained.
  */
+
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type VerifiedFiles } from "../checkpoint.ts";
 import { BackupKeyError } from "../read-files.ts";
 import { readHeads, type TimelineHead } from "../timelines.ts";
@@ -108,10 +110,7 @@ export class BackupWriter {
     this.#isStopping = true;
     this.#timer?.cancel();
     this.#housekeeper.cancel();
-    const { promise: timeout, resolve } = Promise.withResolvers<void>();
-    const timer = clock.after(stopTimeoutMs, resolve);
-    await Promise.race([this.#flush(), timeout]);
-    timer.cancel();
+    await waitAtMost(clock, stopTimeoutMs, this.#flush());
     const waitingEntries = this.progress?.waitingEntries ?? 0;
     // An operator who stops the server in order to restore its backup needs to know.
     if (waitingEntries > 0 || this.#timeline?.lacksSnapshot) {

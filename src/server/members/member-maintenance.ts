@@ -2,11 +2,13 @@
  * Compaction, snapshots and leadership transfers on this member. It also runs maintenance on any member for an operator who can
  * reach only this one, as a browser behind a tunnel can: etcd's Defragment and MoveLeader must be sent to the member that does the work.
  */
+
 import { encodeCompactionRequest } from "../../codec/compaction.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { compaction } from "../../state/requests/kv/compaction.ts";
@@ -29,12 +31,8 @@ export interface MemberMaintenanceOptions {
   };
 }
 
-/** Waits for `work`, but for at most a second. */
-export function withinOneSecond(clock: Clock, work: Promise<void>): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const timer = clock.after(1000, resolve);
-  return Promise.race([work, promise]).finally(() => timer.cancel());
-}
+/** How long a shutdown or a leadership transfer waits for each step that needs a peer. */
+export const stepDownMsMax = 1_000;
 
 export class MemberMaintenance {
   readonly #options: MemberMaintenanceOptions;
@@ -49,7 +47,7 @@ export class MemberMaintenance {
    */
   async moveLeader(target: MemberId): Promise<void> {
     const { log, leases, clock } = this.#options;
-    if (log.isLeader) await withinOneSecond(clock, leases.checkpointAll());
+    if (log.isLeader) await waitAtMost(clock, stepDownMsMax, leases.checkpointAll());
     return log.transferLeadership(target);
   }
 

@@ -2,6 +2,7 @@
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
 import { toError } from "../../../lib/caught.ts";
 import { type MemberId, newWitnessId, noMember } from "../../../lib/ids.ts";
+import { waitAtMost } from "../../../lib/wait-at-most.ts";
 import type { RawNode } from "../../../raft/raw-node.ts";
 import { type Cluster, witnessError } from "../../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../../state/membership/member.ts";
@@ -102,10 +103,7 @@ export class Witness implements WitnessControl {
   /** Reads the record, and resolves with this member's view. Never rejects. */
   async inspectHere(): Promise<WitnessStatus> {
     // The request may take longer, but only after another was slow or has timed out.
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = this.#options.clock.after(timeoutMs + 100, resolve);
-    await Promise.race([this.#probe(), promise]);
-    timer.cancel();
+    await waitAtMost(this.#options.clock, timeoutMs + 100, this.#probe());
     return this.status;
   }
 
