@@ -1,9 +1,10 @@
 /** Restores any recovery point in a backup. */
+
 import { rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
-import { isWitnessId, type MemberId, type RaftIndex, type Revision } from "../../lib/ids.ts";
+import { isWitnessId, type RaftIndex, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
@@ -18,6 +19,7 @@ import {
 } from "../../server/datadir/new-member.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
 import { membershipBuckets, removedRow } from "../../state/membership/cluster.ts";
+import { parseMemberId } from "../../state/membership/member.ts";
 import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
@@ -216,7 +218,7 @@ export async function finalizeBackend(
   const meta: MetaChange[] = [];
   for (const bucket of [members, removed]) {
     for (const { key } of rowsOf(backend, bucket))
-      if (!isWitnessId(BigInt(`0x${key}`) as MemberId)) meta.push({ bucket, key, value: undefined });
+      if (!isWitnessId(parseMemberId(key))) meta.push({ bucket, key, value: undefined });
   }
   meta.push(...newMembers);
   for (const { key, value } of rowsOf(backend, leaseBucket)) {

@@ -14,7 +14,7 @@ import { randomU64 } from "../../lib/runtime/random.ts";
 import { planJoin, sharesUrl, storedMembers } from "../../replication/shared/members.ts";
 import type { LostPosition } from "../../replication/shared/restart-error.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
-import { formatId } from "../../state/membership/member.ts";
+import { formatId, parseMemberId } from "../../state/membership/member.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { walExists } from "../../storage/wal/open.ts";
 import { createWal } from "./create-wal.ts";
@@ -42,7 +42,7 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
     const { clusterId, memberId, lostPosition, lost } = JSON.parse(await readFile(path, "utf8"));
     return {
       clusterId: BigInt(`0x${clusterId}`) as ClusterId,
-      memberId: BigInt(`0x${memberId}`) as MemberId,
+      memberId: parseMemberId(memberId),
       // Earlier builds stored it as `lost`.
       lostPosition: lostPosition ?? lost,
     };

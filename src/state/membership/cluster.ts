@@ -9,7 +9,15 @@ import type { ConfState } from "../../codec/raftpb/entry.ts";
 import { type ClusterId, isWitnessId, type MemberId } from "../../lib/ids.ts";
 import { decodeUtf8, encodeUtf8 } from "../../lib/utf8.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
-import { compareIds, formatId, type Member, memberFromJson, memberFromRow, memberToJson } from "./member.ts";
+import {
+  compareIds,
+  formatId,
+  type Member,
+  memberFromJson,
+  memberFromRow,
+  memberToJson,
+  parseMemberId,
+} from "./member.ts";
 import { findRowMismatches, memberInRaft, type RowMismatch, roleInRaft } from "./raft-members.ts";
 
 /** raftpb.ConfChangeType. */
@@ -85,7 +93,7 @@ export class Cluster {
   ): void {
     this.#removed.clear();
     for (const key of removed.keys()) {
-      const id = BigInt(`0x${key}`) as MemberId;
+      const id = parseMemberId(key);
       // etcd 3.7 turns stale rows of removed members back into voters. An ID that Raft still knows is
       // therefore not treated as removed, so that it can be removed again.
       if (confState === undefined || roleInRaft(id, confState) === undefined) this.#removed.add(id);

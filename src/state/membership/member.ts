@@ -52,6 +52,9 @@ export function formatId(id: bigint): string {
   return id.toString(16);
 }
 
+/** The inverse of `formatId`. @throws SyntaxError if `text` is not hexadecimal. */
+export const parseMemberId = (text: string): MemberId => BigInt(`0x${text}`) as MemberId;
+
 /** The JSON that etcd stores for a member. Encoded by hand because the ID is a 64-bit integer. */
 export function memberToJson(member: Member, isPromote?: boolean): string {
   const fields = [`"id":${member.id}`, `"peerURLs":${JSON.stringify(member.peerUrls)}`];
@@ -83,7 +86,7 @@ export function memberFromJson(id: MemberId, json: string): Member & { isPromote
 
 /** Parses a row of etcd's "members" bucket. */
 export function memberFromRow(key: string, value: Uint8Array): Member {
-  return memberFromJson(BigInt(`0x${key}`) as MemberId, decodeUtf8(value));
+  return memberFromJson(parseMemberId(key), decodeUtf8(value));
 }
 
 function strings(value: unknown): string[] {

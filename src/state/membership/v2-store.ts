@@ -9,7 +9,7 @@
  *     /0/removed_members/<id>
  */
 import type { MemberId } from "../../lib/ids.ts";
-import { formatId, type Member, memberFromJson } from "./member.ts";
+import { formatId, type Member, memberFromJson, parseMemberId } from "./member.ts";
 
 export const versionKey = "/0/version";
 
@@ -22,10 +22,8 @@ export interface V2Members {
 /** Returns the member ID in an `attributes` key; undefined for any other key. */
 export function memberOfAttributes(key: string): MemberId | undefined {
   const [, id] = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/.exec(key) ?? [];
-  return id === undefined ? undefined : idOf(id);
+  return id === undefined ? undefined : parseMemberId(id);
 }
-
-const idOf = (name: string): MemberId => BigInt(`0x${name}`) as MemberId;
 
 /** A key or, if it has children, a directory. etcd's other fields serve only v2 watchers and are ignored. */
 interface Node {
@@ -42,12 +40,12 @@ export function membersFromV2Store(json: string): V2Members {
   const { Root: root } = JSON.parse(json) as { Root: Node };
   const cluster = root.Children?.["0"]?.Children ?? {};
   const members = Object.entries(cluster["members"]?.Children ?? {}).map(([name, { Children }]) => {
-    const id = idOf(name);
+    const id = parseMemberId(name);
     const { peerUrls, isLearner } = memberFromJson(id, Children?.["raftAttributes"]?.Value ?? "");
     const { name: ownName, clientUrls } = memberFromJson(id, Children?.["attributes"]?.Value ?? "{}");
     return { id, peerUrls, isLearner, name: ownName, clientUrls };
   });
-  const removed = Object.keys(cluster["removed_members"]?.Children ?? {}).map(idOf);
+  const removed = Object.keys(cluster["removed_members"]?.Children ?? {}).map(parseMemberId);
   return { members, removed, version: cluster["version"]?.Value };
 }
 

@@ -5,11 +5,10 @@
  */
 
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import type { MemberId } from "../../lib/ids.ts";
 import { decodeUtf8 } from "../../lib/utf8.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { type Cluster, ConfChangeType, membershipBuckets } from "../membership/cluster.ts";
-import { memberFromRow, memberToJson } from "../membership/member.ts";
+import { memberFromRow, memberToJson, parseMemberId } from "../membership/member.ts";
 import { membersFromV2Store, membersToV2Store } from "../membership/v2-store.ts";
 import type { PackedRows } from "./packed-rows.ts";
 
@@ -21,7 +20,7 @@ export function encodeRaftData(copies: ReadonlyMap<string, PackedRows>): Uint8Ar
   const version = rowsOf(cluster).find(([key]) => key === clusterVersionKey)?.[1];
   const json = membersToV2Store({
     members: rowsOf(members).map(([key, value]) => memberFromRow(key, value)),
-    removed: rowsOf(removed).map(([key]) => BigInt(`0x${key}`) as MemberId),
+    removed: rowsOf(removed).map(([key]) => parseMemberId(key)),
     version: version && decodeUtf8(version),
   });
   return new TextEncoder().encode(json);

@@ -1,11 +1,12 @@
 /** Responds to Raft's vote requests on the witness's behalf, and keeps the witness in the configuration. See DESIGN.md. */
+
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
 import { toError } from "../../../lib/caught.ts";
 import { type MemberId, newWitnessId, noMember } from "../../../lib/ids.ts";
 import { waitAtMost } from "../../../lib/wait-at-most.ts";
 import type { RawNode } from "../../../raft/raw-node.ts";
 import { type Cluster, witnessError } from "../../../state/membership/cluster.ts";
-import { formatId, type Member } from "../../../state/membership/member.ts";
+import { formatId, type Member, parseMemberId } from "../../../state/membership/member.ts";
 import { electionTimeoutMs } from "../../log.ts";
 import type { RaftEnvironment, RaftPeers } from "../options.ts";
 import type { RaftLoop } from "../raft-loop.ts";
@@ -42,8 +43,6 @@ const unknownView = {
 /** Only for a member without a leader: next to a running peer, it causes a split brain. */
 const lastResort =
   "If the peer is gone for good, start this member once with --force-new-cluster (force-new-cluster: true in a configuration file)";
-
-const parseId = (text: string) => BigInt(`0x${text}`) as MemberId;
 
 export class Witness implements WitnessControl {
   readonly #options: WitnessOptions;
@@ -267,7 +266,7 @@ export class Witness implements WitnessControl {
     const self = formatId(cluster.localId);
     if (node.isRecovering) return "this member has lost the end of its WAL, and needs its peer to catch up";
     if (register.allows({ id, term: node.term + 1, holder: self, lastTerm: node.lastTerm })) return undefined;
-    const name = cluster.member(parseId(holder))?.name ?? "a former member";
+    const name = cluster.member(parseMemberId(holder))?.name ?? "a former member";
     if (node.leader !== noMember && node.role !== "leader")
       return "it is catching up, and must keep up for a few seconds, or longer after repeated failures. Leave both members running";
     const cause =
@@ -333,7 +332,7 @@ export class Witness implements WitnessControl {
     if (register === undefined || register.error !== undefined) return;
     const { record } = register;
     if (witnessId === undefined) {
-      if (record !== undefined && cluster.isRemoved(parseId(record.id))) await register.delete();
+      if (record !== undefined && cluster.isRemoved(parseMemberId(record.id))) await register.delete();
       if (third !== undefined) throw new Error("the cluster has more than two voters: remove --witness");
       if (peer !== undefined) await this.#add(register, peer);
       return;
@@ -355,7 +354,7 @@ export class Witness implements WitnessControl {
     if (cluster.witnessId !== undefined) return;
     if (record === undefined || record.id !== this.#createdId) {
       const isKnown = (id: MemberId) => cluster.member(id) !== undefined || cluster.isRemoved(id);
-      if (record !== undefined && (record.id === this.#foreignId || !isKnown(parseId(record.holder))))
+      if (record !== undefined && (record.id === this.#foreignId || !isKnown(parseMemberId(record.holder))))
         throw new Error(
           "its record belongs to another cluster: choose another location, or delete the record",
         );
@@ -364,7 +363,7 @@ export class Witness implements WitnessControl {
       this.#createdId = (await register.create(newRecord)).id;
       await this.#confirmWith(peer, this.#createdId);
     }
-    await changes().changeWitness("add", parseId(this.#createdId));
+    await changes().changeWitness("add", parseMemberId(this.#createdId));
     logger.info("added the witness", { "witness-id": this.#createdId, location: witnessStore!.displayName });
   }
 
