@@ -261,7 +261,6 @@ export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
     ),
 };
 
-/** Creates the InvalidArgument error of the Explore service. */
 /** Explore.WitnessStatus: makes both members of a pair read their witness. It needs no leader. */
 export const witnessStatusMethod: RpcMethod = {
   path: "/etclitepb.Explore/WitnessStatus",
@@ -300,6 +299,7 @@ export const removeWitnessMethod: RpcMethod = {
     ),
 };
 
+/** Creates the InvalidArgument error of the Explore service. */
 function invalid(message: string): EtcdError {
   return new EtcdError(GrpcCode.invalidArgument, `etclite: ${message}`);
 }

@@ -4,7 +4,7 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { MaintenanceTask } from "../../server/peers.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
-import { clusterIdMismatch, type LocalIdentity, parseId } from "./cluster-headers.ts";
+import { clusterIdMismatch, type LocalIdentity, namesThisCluster, parseId } from "./cluster-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import type { LocalMember } from "./local-member.ts";
 import { type RequestOptions, textOf } from "./requests/cluster.ts";
@@ -24,10 +24,7 @@ export async function handleMaintenance(
   { maintenance }: Pick<LocalMember, "maintenance">,
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
-  // The header is mandatory, so a web page cannot send this request to a peer port on localhost.
-  if (exchange.header("x-etcd-cluster-id") !== formatId(local.clusterId)) {
-    return exchange.sendError(412, clusterIdMismatch);
-  }
+  if (!namesThisCluster(exchange, local)) return exchange.sendError(412, clusterIdMismatch);
   const [kind, id = ""] = exchange.path.slice(maintenancePath.length).split("/");
   const memberId = parseId(id) as MemberId | undefined;
   if ((kind !== "defragment" && kind !== "move-leader") || memberId === undefined) {

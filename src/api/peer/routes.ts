@@ -3,9 +3,13 @@
 import { stackOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatId } from "../../state/membership/member.ts";
 import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
-import { clusterIdMismatch, isForOtherCluster, type LocalIdentity } from "./cluster-headers.ts";
+import {
+  clusterIdMismatch,
+  isForOtherCluster,
+  type LocalIdentity,
+  namesThisCluster,
+} from "./cluster-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import {
   downgradeEnabledPath,
@@ -48,8 +52,8 @@ const leaseRequestBytesMax = 64;
  * Whether a request names this cluster, or is a request for one lease, with which etcd sends no cluster ID. This only keeps strangers out
  * of the members' budget. Peer certificates are what authenticates a member.
  */
-export const isFromMember = (exchange: Exchange, { clusterId }: LocalIdentity): boolean =>
-  exchange.header("x-etcd-cluster-id") === formatId(clusterId) ||
+export const isFromMember = (exchange: Exchange, local: LocalIdentity): boolean =>
+  namesThisCluster(exchange, local) ||
   (exchange.path.startsWith(leasesPath) &&
     exchange.header("transfer-encoding") === "" &&
     Number(exchange.header("content-length")) <= leaseRequestBytesMax);

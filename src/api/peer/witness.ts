@@ -2,7 +2,7 @@
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
-import { clusterIdMismatch, type LocalIdentity } from "./cluster-headers.ts";
+import { clusterIdMismatch, type LocalIdentity, namesThisCluster } from "./cluster-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import type { LocalRaftLog } from "./local-member.ts";
 import { type RequestOptions, textOf } from "./requests/cluster.ts";
@@ -15,12 +15,11 @@ const limits = { timeoutMs: 6_000, maxBodyBytes: 64 * 1024 };
 
 export async function handleWitness(
   exchange: Exchange,
-  { clusterId }: LocalIdentity,
+  local: LocalIdentity,
   witness: NonNullable<LocalRaftLog["witness"]>,
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
-  if (exchange.header("x-etcd-cluster-id") !== formatId(clusterId))
-    return exchange.sendError(412, clusterIdMismatch);
+  if (!namesThisCluster(exchange, local)) return exchange.sendError(412, clusterIdMismatch);
   exchange.respond(200, { "Content-Type": "application/json" }, JSON.stringify(await witness.inspectHere()));
 }
 

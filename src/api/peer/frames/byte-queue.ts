@@ -2,8 +2,7 @@
  * A queue of received, unread bytes. It holds only what has arrived, so a length announced by a peer
  * allocates nothing.
  */
-import { Buffer } from "node:buffer";
-import { plain } from "../../../transport/http1/messages.ts";
+import { unclearedBytes } from "../../../lib/arena.ts";
 
 /**
  * Smaller chunks are coalesced, so that a peer sending a few bytes at a time cannot fill memory with tiny
@@ -88,8 +87,7 @@ export class ByteQueue {
       this.#skip(count);
       return view;
     }
-    // Every byte is overwritten, so the memory need not be cleared.
-    const copy = plain(Buffer.allocUnsafeSlow(count));
+    const copy = unclearedBytes(count);
     for (let filled = 0; filled < count; ) {
       const chunk = this.#chunks[0]!;
       const part = chunk.subarray(this.#at, Math.min(chunk.length, this.#at + count - filled));
