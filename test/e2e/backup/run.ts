@@ -25,14 +25,15 @@ import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.t
 import { checkScale } from "./scale.ts";
 import { Writers } from "./writers.ts";
 
+const parts = [
+  ...["folder", "disk", "s3", "localstack", "s3-settings"],
+  ...["encryption", "large-upload", "scale", "auto-dir", "auto-s3"],
+];
 const { options, binary, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: {
-      type: "string",
-      default: "folder,disk,s3,localstack,s3-settings,encryption,large-upload,scale,auto-dir,auto-s3",
-    },
+    only: { type: "string", default: parts.join() },
     run: { type: "string" },
     files: { type: "string", default: "120000" },
     "timeline-files": { type: "string", default: "4096" },
@@ -64,6 +65,9 @@ const delayMs = 2_000;
 const report = new Report({ filter: options.run === undefined ? undefined : new RegExp(options.run) });
 console.log(`seed ${seed}`);
 const selected = options.only.split(",");
+const unknown = selected.find((name) => !parts.includes(name));
+if (unknown !== undefined)
+  throw new Error(`--only: unknown name "${unknown}", expected one of ${parts.join(", ")}`);
 if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
 if (selected.includes("s3-settings")) await checkClientSettings(report, binary, join(dir, "s3-settings"));
 if (selected.includes("encryption")) await checkEncryption(report, binary, join(dir, "encryption"));
