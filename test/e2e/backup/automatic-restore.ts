@@ -1,4 +1,5 @@
 /** Executes the failure table of docs/operations/automatic-restore.md, row by row, and the three values of `--backup-on-empty`. */
+
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,8 +9,8 @@ import { readAll } from "../../../src/backup/target.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
+import { documentedFailures } from "../../framework/failure-table.ts";
 import { httpGet } from "../../framework/http.ts";
-import { repository } from "../../framework/paths.ts";
 import { freePort } from "../../framework/ports.ts";
 import { type Report, retryUntilSuccess, until } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
@@ -398,11 +399,7 @@ export async function checkAutomaticRestore(
   kind: string,
   createTarget: (name: string) => RestrictedTarget,
 ): Promise<void> {
-  const page = readFileSync(join(repository, "docs/operations/automatic-restore.md"), "utf8");
-  const documented = page
-    .slice(page.indexOf("| Situation"))
-    .match(/(?<=^\| ).*?(?= \|)/gm)!
-    .slice(2);
+  const documented = documentedFailures("docs/operations/automatic-restore.md");
   assert.deepEqual(Object.keys(failures), documented, "every row of the failure table has a check");
   for (const [at, [name, { size = 1, settings, run }]] of Object.entries({
     ...failures,

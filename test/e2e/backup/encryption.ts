@@ -1,11 +1,12 @@
 /** Executes the failure table of docs/operations/encryption.md, row by row, on one cluster whose backup ages through all of them. */
+
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
-import { repository } from "../../framework/paths.ts";
+import { documentedFailures } from "../../framework/failure-table.ts";
 import { type Report, retryUntilSuccess, until } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { keysOf, listBackups } from "./restores.ts";
@@ -262,9 +263,7 @@ const rows: Readonly<Record<string, (site: Site) => Promise<void>>> = {
 
 export async function checkEncryption(report: Report, binary: string, dir: string): Promise<void> {
   await report.check("every row of the table of encryption failures has a check", () => {
-    const page = readFileSync(join(repository, "docs/operations/encryption.md"), "utf8");
-    const situations = [...page.matchAll(/^\| (.*?) \|/gm)].map(([, situation]) => situation).slice(2);
-    assert.deepEqual(situations, Object.keys(rows));
+    assert.deepEqual(documentedFailures("docs/operations/encryption.md"), Object.keys(rows));
   });
   const site = new Site(binary, dir);
   await site.start();

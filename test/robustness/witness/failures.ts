@@ -1,11 +1,9 @@
 /** One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that no write was lost. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { mkdtempSync, rmSync } from "node:fs";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { httpGet } from "../../framework/http.ts";
-import { repository } from "../../framework/paths.ts";
 import { skip, until } from "../../framework/report.ts";
 import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import type { Pair } from "./pair.ts";
@@ -20,12 +18,6 @@ export interface Context {
 }
 
 type Scenario = (context: Context) => Promise<void>;
-
-/** The first cell of each row of the guide's table. */
-export function documentedFailures(): string[] {
-  const guide = readFileSync(join(repository, "docs/operations/witness.md"), "utf8");
-  return [...guide.matchAll(/^\| (.*?) \|/gm)].map(([, failure]) => failure!).slice(2);
-}
 
 /** `begin` starts a fault and returns the function that ends it. */
 const failover =

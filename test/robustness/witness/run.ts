@@ -1,12 +1,14 @@
 /** `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the witness's traffic. */
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { documentedFailures } from "../../framework/failure-table.ts";
 import { eventually, Report, until } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
-import { type Context, documentedFailures, failures } from "./failures.ts";
+import { type Context, failures } from "./failures.ts";
 import { Pair } from "./pair.ts";
 import { WitnessServer, witnessMetric } from "./test-witness.ts";
 
@@ -102,7 +104,7 @@ const scenarios = {
 
 const total = new Report();
 await total.check("every row of the guide has a scenario", () =>
-  assert.deepEqual(Object.keys(failures), documentedFailures()),
+  assert.deepEqual(Object.keys(failures), documentedFailures("docs/operations/witness.md")),
 );
 let pairCount = 0;
 for (const kind of options.only.split(",")) {
