@@ -12,8 +12,11 @@ export interface Guarantee {
   readonly pattern: RegExp;
   readonly summary: string;
   readonly isInReadme?: boolean;
-  /** The command asserts on latency or uses every core. */
-  readonly runsAlone?: boolean;
+  /**
+   * By default, one command runs per core. A `background` command has a low priority and uses the CPU time that those leave.
+   * The others assert on latency and run afterwards: the `light` ones mostly wait, and run together.
+   */
+  readonly schedule?: "background" | "light" | "alone";
 }
 
 const suite = (args: string): string => `npm run suite -- ${args}`;
@@ -26,6 +29,29 @@ const linearizable = {
 } as const;
 const simulated = { pattern: /^seeds from \d+: (\d+), failed 0/m, summary: "$1 simulated clusters passed" };
 
+function onKubernetes(mode: string, flag: string, faults: string): Guarantee[] {
+  return [
+    {
+      title: `Kubernetes storage, ${mode}`,
+      statement: "Kubernetes can store its objects.",
+      method: "The storage tests of k8s.io/apiserver run without retries.",
+      command: suite(`kubernetes ${flag}--only storage`),
+      pattern: /storage tests v0\.(\d+)\.(\d+),[\s\S]*^(\d+) passed, 0 failed$/m,
+      summary: "$3 storage tests of Kubernetes 1.$1.$2 passed",
+      isInReadme: flag === "",
+      schedule: "light",
+    },
+    {
+      title: `Kubernetes control plane, ${mode}`,
+      statement: "It works through member failures.",
+      method: "An API server, a controller manager and a scheduler run, and members are killed.",
+      command: suite(`kubernetes ${flag}--only api,${faults},controllers`),
+      pattern: /^Kubernetes v1\.(\d+)\.(\d+),[\s\S]*^(\d+) passed, 0 failed$/m,
+      summary: "$3 checks passed with Kubernetes 1.$1.$2",
+    },
+  ];
+}
+
 export const guarantees: readonly Guarantee[] = [
   {
     title: "Compatibility",
@@ -37,6 +63,9 @@ export const guarantees: readonly Guarantee[] = [
     summary: "$1 random calls matched etcd",
     isInReadme: true,
   },
+  ...onKubernetes("Raft", "", "cluster"),
+  ...onKubernetes("shared log", "--shared-log ", "cluster"),
+  ...onKubernetes("witness", "--witness ", "pair"),
   {
     title: "Crashes",
     statement: "Acknowledged writes survive a crash.",
@@ -186,7 +215,7 @@ export const guarantees: readonly Guarantee[] = [
       "One pattern of abuse at a time runs against the leader of three members with a limit of 128 MiB. The limit, the leader and all leases must hold, and another client's p99 latency may at most triple, except under the two patterns of an authenticated user who reads no responses.",
     command: suite("admission --only each --seconds 10"),
     ...checks("checks"),
-    runsAlone: true,
+    schedule: "alone",
   },
   {
     title: "Combined abuse",
@@ -194,7 +223,7 @@ export const guarantees: readonly Guarantee[] = [
     method: "As for Admission.",
     command: suite("admission --only all,all-and-heavy"),
     ...checks("checks"),
-    runsAlone: true,
+    schedule: "alone",
   },
   {
     title: "Transport limits",
@@ -210,10 +239,10 @@ export const guarantees: readonly Guarantee[] = [
     statement: "Fuzzing finds no crash, hang or excessive memory use.",
     method:
       "Frames, requests, files and settings are [fuzzed](../../test/fuzz/DESIGN.md) for a minute per target.",
-    command: suite("fuzz --minutes 1"),
+    command: `nice -n 19 ${suite("fuzz --minutes 1")}`,
     pattern: /^(\d+) inputs without a failure\n(\d+) passed/m,
     summary: "$1 inputs to $2 targets caused no failure",
-    runsAlone: true,
+    schedule: "background",
   },
   {
     title: "Test sensitivity",

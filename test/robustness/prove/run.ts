@@ -6,6 +6,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
@@ -16,6 +17,8 @@ import { codeHash, productPaths, readResults, writeResults } from "./results.ts"
 
 /** Leaves time to build a suite's tools on first use. */
 const commandMsMax = 3_600_000;
+/** Light commands are busy while they start. */
+const staggerMs = 10_000;
 
 const { values } = parseArgs({
   options: {
@@ -99,13 +102,20 @@ const due = chosen.filter(
 if (due.length === 0) end(0, "these commands have passed on the current code; --again repeats them");
 mkdirSync(logDir, { recursive: true });
 await mustExec("npm", ["run", "compile"], { cwd: repository, timeoutMs: 600_000 });
-// One command per core. The longest start first, so that the cores finish together.
+const scheduled = (schedule: Guarantee["schedule"]) =>
+  due.filter((guarantee) => guarantee.schedule === schedule);
+// The longest start first, so that the cores finish together.
 const secondsOf = ({ command }: Guarantee) => results[command]?.seconds ?? 0;
-const queue = due.filter(({ runsAlone }) => !runsAlone).sort((a, b) => secondsOf(b) - secondsOf(a));
+const queue = scheduled(undefined).sort((a, b) => secondsOf(b) - secondsOf(a));
+const workOnQueue = async () => {
+  for (let next = queue.shift(); next !== undefined; next = queue.shift()) await prove(next);
+};
+await Promise.all([
+  ...scheduled("background").map(prove),
+  ...Array.from({ length: availableParallelism() }, workOnQueue),
+]);
 await Promise.all(
-  Array.from({ length: availableParallelism() }, async () => {
-    for (let next = queue.shift(); next !== undefined; next = queue.shift()) await prove(next);
-  }),
+  scheduled("light").map((guarantee, at) => sleep(at * staggerMs).then(() => prove(guarantee))),
 );
-for (const guarantee of due.filter(({ runsAlone }) => runsAlone)) await prove(guarantee);
+for (const guarantee of scheduled("alone")) await prove(guarantee);
 report.finish();
