@@ -78,6 +78,15 @@ describe("shrinkUnderLightLoad", () => {
     stop();
   });
 
+  it("starts no collection when it discards code, which the engine would then keep", async () => {
+    const { state, run, stop } = start();
+    await run(39, 50);
+    state.collections = 0;
+    await run(1, 50);
+    assert.deepEqual([state.discards, state.collections], [1, 0]);
+    stop();
+  });
+
   it("does not block to collect a large heap", async () => {
     const { state, run, stop } = start();
     Object.assign(state, { usedMiB: 500, heapMiB: 400 });

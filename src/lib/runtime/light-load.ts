@@ -81,17 +81,20 @@ export function shrinkUnderLightLoad(
     quietPolls = isQuiet ? quietPolls + 1 : 0;
     baseBytes ??= engine.anonymousBytes();
     if (!isQuiet) return;
-    if (hasWorked && quietPolls % collectEveryPolls === 0) {
+    // Never both, because the engine keeps its code while a collection is in progress.
+    if (quietPolls % discardAfterPolls === 0 && isWorthDiscarding()) {
+      baseBytes = undefined;
+      engine.discardCode();
+    } else if (hasWorked && quietPolls % collectEveryPolls === 0) {
       hasWorked = quietPolls < discardAfterPolls;
       engine.collectSoon();
     }
-    if (quietPolls % discardAfterPolls !== 0) return;
+  }
+  function isWorthDiscarding(): boolean {
     const usedBytes = engine.anonymousBytes();
-    baseBytes = Math.min(baseBytes, usedBytes);
+    baseBytes = Math.min(baseBytes ?? usedBytes, usedBytes);
     const growthBytes = growthBytesMin[mayCompile ? "compiled" : "interpreted"];
-    if (usedBytes < baseBytes + growthBytes || engine.heapBytes() > heapBytesMax) return;
-    baseBytes = undefined;
-    engine.discardCode();
+    return usedBytes >= baseBytes + growthBytes && engine.heapBytes() <= heapBytesMax;
   }
   return {
     stop() {

@@ -20,7 +20,10 @@ export function collectSoon(): void {
   engine?.gc(false);
 }
 
-/** Discards the compiled code, which no collection frees while it is in use, and runs a synchronous collection. */
+/**
+ * Discards the compiled code, which no collection frees while it is in use, and runs a synchronous collection. The code is
+ * kept if another collection is in progress.
+ */
 export function discardCode(): void {
   engine?.shrink();
 }
