@@ -254,11 +254,6 @@ export class RawNode {
     return log.snapshotMeta;
   }
 
-  /** Whether the entries in memory exceed `maxLogBytes`. Only `createSnapshot` allows more of them to be evicted. */
-  get isLogOverLimit(): boolean {
-    return this.raft.log.bytes > this.raft.config.maxLogBytes;
-  }
-
   /** Reports the result of one of `Ready.logReads`; undefined if the entries could not be read. */
   logRead(read: LogRead, result: LogReadResult | undefined): void {
     finishLogRead(this.raft, read, result);

@@ -6,7 +6,6 @@
  * trim only if they would exceed it.
  */
 
-import type { ConfState } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -23,12 +22,7 @@ export interface LogTrimmerOptions {
   readonly logger: Logger;
   readonly node: Pick<
     RawNode,
-    | "commitIndex"
-    | "uncommittedBytes"
-    | "confState"
-    | "isLogOverLimit"
-    | "oldestNeededIndex"
-    | "createSnapshot"
+    "commitIndex" | "uncommittedBytes" | "confState" | "oldestNeededIndex" | "createSnapshot"
   >;
   readonly diskSpace: Pick<DiskSpaceMonitor, "freeBytes" | "isFull" | "isWaiting" | "measure">;
   readonly appliedIndex: () => RaftIndex;
@@ -134,9 +128,8 @@ export class LogTrimmer {
   written(index: RaftIndex): void {
     const { node } = this.#options;
     if (this.#flush === "failed") this.#flush = "none";
-    // In a single-member cluster no peer needs entries, so Raft can discard them at once. Otherwise it
-    // keeps them until the next snapshot record, or until they take too much memory.
-    if (isSingleMember(node.confState) || node.isLogOverLimit) node.createSnapshot(index, node.confState);
+    // Raft then keeps in memory only the entries that it retains for followers.
+    node.createSnapshot(index, node.confState);
     this.#trimIfDue();
   }
 
@@ -220,8 +213,4 @@ export class LogTrimmer {
     if (this.#options.appliedIndex() > this.#lastIndex) this.applied();
     this.#options.onTrimmed();
   }
-}
-
-function isSingleMember({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
-  return voters.length + votersOutgoing.length + learners.length + learnersNext.length === 1;
 }
