@@ -240,7 +240,8 @@ export class RawNode {
   /**
    * Reports that the state at `index` can be sent as a snapshot, so that older entries can be evicted,
    * subject to `keepEntries`, `maxLogBytes` and follower progress. `confState` must be the configuration at
-   * `index`. Returns the metadata of the latest snapshot, which may be at a higher index.
+   * `index`, unless the server replaces MsgSnap's metadata. Returns the metadata of the latest snapshot,
+   * which may be at a higher index.
    */
   createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
     const { log } = this.raft;

@@ -22,7 +22,7 @@ export interface LogTrimmerOptions {
   readonly logger: Logger;
   readonly node: Pick<
     RawNode,
-    "commitIndex" | "uncommittedBytes" | "confState" | "oldestNeededIndex" | "createSnapshot"
+    "appliedIndex" | "commitIndex" | "uncommittedBytes" | "confState" | "oldestNeededIndex" | "createSnapshot"
   >;
   readonly diskSpace: Pick<DiskSpaceMonitor, "freeBytes" | "isFull" | "isWaiting" | "measure">;
   readonly appliedIndex: () => RaftIndex;
@@ -128,8 +128,9 @@ export class LogTrimmer {
   written(index: RaftIndex): void {
     const { node } = this.#options;
     if (this.#flush === "failed") this.#flush = "none";
-    // Raft then keeps in memory only the entries that it retains for followers.
-    node.createSnapshot(index, node.confState);
+    // Raft then keeps only the entries that it retains for followers. During a hold, a leader's snapshot may have
+    // replaced its log, and during shutdown it learns of no more applied entries.
+    if (this.#holds === 0 && index <= node.appliedIndex) node.createSnapshot(index, node.confState);
     this.#trimIfDue();
   }
 
