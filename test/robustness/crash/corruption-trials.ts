@@ -200,6 +200,8 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
         why: `server does not report corruption after ${error}:\n${server.logTail(30)}`,
       };
     }
+    // The log is written asynchronously. If the line never appears, the caller rejects the log.
+    await server.logged(/backend failed|detected corruption|halted by corruption/, 5_000).catch(() => {});
     return { kind: "rejected", log: server.logTail(30) };
   } finally {
     api.close();
