@@ -4,11 +4,13 @@ import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
 import { withoutWaitHints } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../framework/exec.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 
 const { binary, leadingArgs = [] } = sourceCommand();
 const main = [binary, ...leadingArgs] as const;
-const run = (...args: string[]): Promise<ExecResult> => exec(binary, [...leadingArgs, "run", ...args]);
+const run = (...args: string[]): Promise<ExecResult> =>
+  exec(binary, [...leadingArgs, "run", ...args], { env: cleanEnvironment() });
 
 describe("etclite run", () => {
   it("provides a server to the command and exits with the command's status", {
