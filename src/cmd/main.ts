@@ -1,12 +1,8 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
+import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
-import { restartWithEngineOptions } from "../lib/runtime/engine-options.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
-import { delayCompilation } from "../lib/runtime/release-memory.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
-
-/** Loaded on first use: see engine-options.ts. */
-const writeSync = (fd: number, text: string) => process.getBuiltinModule("node:fs").writeSync(fd, text);
 
 const output = {
   out: (text: string): void => {
@@ -27,8 +23,6 @@ const isLaunched = argv[0] === "etclite";
 
 async function start(argList: readonly string[]): Promise<number> {
   const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
-  // etcdctl's commands are short, and the server controls the JIT once it has started.
-  if (["utl", "gateway", "grpc-proxy", "run", "dev"].includes(name)) delayCompilation(false);
   if (name === "utl") {
     const { runUtl } = await import("./etcdutl/main.ts");
     return runUtl(args, output);
@@ -68,7 +62,6 @@ async function start(argList: readonly string[]): Promise<number> {
     const { handleHelpOrUnknownCommand } = await import("./overview.ts");
     return handleHelpOrUnknownCommand(args, output, start);
   }
-  await restartWithEngineOptions();
   const { runServer } = await import("./run-server.ts");
   // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,
   // expect only log lines.

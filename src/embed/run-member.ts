@@ -6,7 +6,6 @@ import { aborted } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { exists } from "../lib/runtime/exists.ts";
-import { shrinkUnderLightLoad } from "../lib/runtime/light-load.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
 import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
@@ -43,8 +42,10 @@ export async function runMember(options: RunOptions): Promise<void> {
   let cause: Error | undefined;
   for (let delayMs = restartMsMin; !signal.aborted; delayMs = Math.min(2 * delayMs, restartMsMax)) {
     const startMs = systemClock.monotonicMs();
+    const pressure =
+      processMemory && collectUnderPressure(memoryBudgetOf(config), processMemory, systemClock);
     try {
-      return await runReplacingData(options, stopRequested, lastingMetrics);
+      return await runReplacingData(options, stopRequested, lastingMetrics).finally(() => pressure?.stop());
     } catch (error) {
       if (signal.aborted && error === signal.reason) return;
       // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of
@@ -69,11 +70,7 @@ async function runReplacingData(
 ): Promise<void> {
   const { config, logger, signal } = options;
   for (let restartCause: Error | undefined; ; ) {
-    // A start may restore a backup or import etcd's data. Compilation stays delayed until the member runs.
-    const memory = processMemory && { ...processMemory, delayCompilation() {} };
-    const pressure = memory && collectUnderPressure(memoryBudgetOf(config), memory, systemClock);
-    const starting = startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
-    const member = await starting.finally(() => pressure?.stop());
+    const member = await startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
     try {
       return await supervise(member, options, stopRequested);
     } catch (error) {
@@ -123,9 +120,6 @@ async function supervise(
     if (isCorruption(error) || isReplaceable(config, error)) unusable = error;
     else onFatal(error);
   });
-  const budget = memoryBudgetOf(config);
-  const shrinking = processMemory && shrinkUnderLightLoad(processMemory, systemClock, budget.mayCompile);
-  const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
   try {
     if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
       logger.info("ready to serve client requests");
@@ -135,8 +129,6 @@ async function supervise(
     // After an error the process may continue, halted or with new data.
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
   } finally {
-    shrinking?.stop();
-    pressure?.stop();
     await member.stop();
   }
   if (unusable !== undefined) throw unusable;

@@ -5,7 +5,6 @@
 
 import { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Clock } from "../lib/clock.ts";
-import { busyWork, noteWork } from "../lib/runtime/light-load.ts";
 import type { DiskSteps, Pause } from "../lib/steps.ts";
 
 /**
@@ -28,9 +27,6 @@ const shareMaxMs = 5;
 const sliceMs = 0.35;
 /** A job counts as short until it has run this many slices. */
 const shortSlices = 8;
-
-/** The JIT starts after ten iterations that left jobs queued. */
-const workPerIteration = busyWork / 10;
 
 /** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
@@ -162,7 +158,6 @@ export class CooperativeScheduler {
     );
     if (this.#queued === 0) return;
     this.#lastIterationEndMs = nowMs;
-    noteWork(workPerIteration);
     this.#schedule();
   }
 

@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer, type TestServer, testSettings } from "../../test/framework/test-server.ts";
-import { shrinkUnderLightLoad } from "../lib/runtime/light-load.ts";
 import type { Steps } from "../lib/steps.ts";
-import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { RecordingSink } from "./mvcc/testing/recording-sink.ts";
-import { bytes, deleteRequest, putRequest } from "./mvcc/testing/requests.ts";
+import { bytes, putRequest } from "./mvcc/testing/requests.ts";
 import { requestKinds } from "./requests/all-kinds.ts";
 
 const storeLimits = { memtableBytes: 1e8, memtableDelayMs: 1e6, overlayBytesMax: 1e9 };
@@ -165,36 +163,4 @@ describe("Watch delivery", () => {
     }
     assert.equal(iterations[1], iterations[0]);
   });
-});
-
-it("starts the JIT for one long replay or deletion", async () => {
-  const test = await start();
-  const { store, watchHub } = test.server;
-  const { appliedIndex, appliedTerm } = store.position;
-  for (let i = 0; i < 15_000; i++) store.applyPut(putRequest(`k${i}`, ""), appliedIndex, appliedTerm);
-  async function compiles(operation: () => Promise<unknown>): Promise<boolean> {
-    let isSuspended = true;
-    const none = () => 0;
-    const engine = {
-      cpuMs: none,
-      anonymousBytes: none,
-      heapBytes: none,
-      collectSoon: none,
-      discardCode: none,
-    };
-    const suspendCompilation = (value: boolean) => {
-      isSuspended = value;
-    };
-    const { stop } = shrinkUnderLightLoad({ ...engine, suspendCompilation }, new FakeClock());
-    await operation();
-    const result = !isSuspended;
-    stop();
-    return result;
-  }
-  const stream = watchHub.openStream(new RecordingSink());
-  stream.create({ key: bytes("k"), rangeEnd: bytes("l"), startRevision: 1 });
-  assert.ok(await compiles(() => iterationsUntil(test, () => !watchHub.hasWork)));
-  stream.close();
-  const encoded = Uint8Array.of(0x0a, 1, 0x6b, 0x12, 1, 0x6c);
-  assert.ok(await compiles(() => test.propose(requestKinds.deleteRange, encoded, deleteRequest("k", "l"))));
 });

@@ -8,7 +8,6 @@
 
 import { toError } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
-import { noteWork, workPerStep } from "../lib/runtime/light-load.ts";
 import type { Steps } from "../lib/steps.ts";
 import type { WatchHub } from "./mvcc/watch/watch-hub.ts";
 
@@ -151,7 +150,6 @@ export class WatchDriver {
     let revisions = 0;
     while (hub.hasCatchUpWork) {
       revisions += hub.stepCatchUp();
-      noteWork(workPerStep);
       if (this.#backlog !== undefined || clock.monotonicMs() - startMs >= catchUpMs) break;
     }
     const cursors = hub.recoveringCursors;

@@ -9,7 +9,6 @@ import type { Clock } from "../../lib/clock.ts";
 import type { ClusterId, LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
-import { noteWork } from "../../lib/runtime/light-load.ts";
 import type { MemberVersions } from "../../lib/versions.ts";
 import { messageName } from "../../raft/message.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
@@ -364,8 +363,6 @@ export class PeerTransport implements Peers {
   #onMessages(messages: readonly Message[]): void {
     if (this.#isStopped) return;
     for (const message of messages) {
-      // An idle member exchanges other messages too.
-      if (message.type === MessageType.app || message.type === MessageType.appResp) noteWork(1);
       if (this.#isForUs(message)) this.#member?.log.receive(message);
     }
   }

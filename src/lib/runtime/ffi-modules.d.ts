@@ -1,8 +1,6 @@
 /** The subset of Bun's FFI that etclite uses. Bun's own type declarations are not installed. */
 
 declare module "bun:ffi" {
-  /** Returns the address of the first byte. */
-  export function ptr(view: Uint8Array): number;
   export function dlopen(
     library: string,
     symbols: Readonly<Record<string, { args: readonly string[]; returns: string }>>,

@@ -15,7 +15,6 @@ async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.P
   let usedMiB = liveMiB;
   const memory = {
     anonymousBytes: () => usedMiB * MiB,
-    delayCompilation: () => {},
     collectSoon: () => void result.concurrent++,
     collectNow: () => {
       result.blocking++;
@@ -40,28 +39,6 @@ describe("collectUnderPressure", () => {
     assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
   });
 
-  it("delays compilation only while memory is above the threshold", async () => {
-    const clock = new FakeClock();
-    let [usedMiB, isDelayed] = [0, false];
-    const memory = {
-      anonymousBytes: () => usedMiB * MiB,
-      collectSoon() {},
-      collectNow() {},
-      delayCompilation: (value: boolean) => (isDelayed = value),
-    };
-    const running = collectUnderPressure(
-      { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB },
-      memory,
-      clock,
-    );
-    for (usedMiB of [79, 81, 79, 120]) {
-      await clock.advance(100);
-      assert.equal(isDelayed, usedMiB > 80, `${usedMiB} MiB`);
-    }
-    running.stop();
-    assert.equal(isDelayed, false);
-  });
-
   it("does not repeat a collection while memory stays constant", async () => {
     assert.deepEqual(await simulate(120, 0), { concurrent: 0, blocking: 1, peakMiB: 120 });
   });
@@ -81,7 +58,6 @@ describe("collectUnderPressure", () => {
         usedMiB = 115;
         clock.pause(50);
       },
-      delayCompilation() {},
     };
     const running = collectUnderPressure(
       { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB },

@@ -4,15 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import type { Clock } from "../clock.ts";
-import type { ThreadEngine } from "./light-load.ts";
-import {
-  canCollect,
-  collectNow,
-  collectSoon,
-  delayCompilation,
-  discardCode,
-  suspendCompilation,
-} from "./release-memory.ts";
+import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;
@@ -38,20 +30,14 @@ export interface ProcessMemory {
   anonymousBytes(): number;
   collectSoon(): void;
   collectNow(): void;
-  delayCompilation(isDelayed: boolean): void;
 }
 
 /** This process's memory, or undefined if the runtime cannot force a collection. */
-export const processMemory: (ProcessMemory & ThreadEngine) | undefined = canCollect
+export const processMemory: ProcessMemory | undefined = canCollect
   ? {
       anonymousBytes,
-      cpuMs,
-      heapBytes: () => process.memoryUsage().heapUsed,
       collectSoon,
       collectNow,
-      discardCode,
-      delayCompilation,
-      suspendCompilation,
     }
   : undefined;
 
@@ -85,7 +71,6 @@ export function collectUnderPressure(
     timer.cancel();
     const usedBytes = memory.anonymousBytes();
     const startMs = clock.monotonicMs();
-    memory.delayCompilation(usedBytes > collectAboveBytes);
     lowestBytes = Math.min(lowestBytes, usedBytes);
     blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
     const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
@@ -109,14 +94,8 @@ export function collectUnderPressure(
     stop() {
       polls.delete(poll);
       timer.cancel();
-      memory.delayCompilation(false);
     },
   };
-}
-
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
 }
 
 function anonymousBytes(): number {

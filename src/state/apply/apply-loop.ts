@@ -8,7 +8,6 @@ import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { noteWork, workPerStep } from "../../lib/runtime/light-load.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";
@@ -16,9 +15,6 @@ import type { ApplyTimer } from "./apply-timer.ts";
 
 /** Default number of short entries applied between two clock reads. */
 const defaultEntriesPerClockCheck = 32;
-
-/** A large entry, such as a transaction of many puts, counts as much work as many small ones. */
-const entryBytesPerWork = 2048;
 
 export interface ApplyLoopOptions {
   readonly clock: Clock;
@@ -64,7 +60,6 @@ export class ApplyLoop {
   /** Queues committed entries and applies as many as fit in the time budget of this event-loop iteration. */
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
-    for (const { data } of entries) noteWork(1 + data.length / entryBytesPerWork);
     this.#batches.push(entries as Entry[]);
     if (!this.#scheduled && !this.#running) this.#run();
   }
@@ -148,7 +143,6 @@ export class ApplyLoop {
       if (this.#steps) {
         const step = this.#steps.next();
         if (!step.done) {
-          noteWork(workPerStep);
           this.#blockedBy = step.value;
           if (this.#blockedBy) return;
           if (clock.iterationBudget.isOver()) return;

@@ -1,6 +1,5 @@
 import type { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { Histogram } from "../../lib/metrics.ts";
-import { noteWork } from "../../lib/runtime/light-load.ts";
 import type { CallTimes, EndedCall } from "../grpc.ts";
 
 /** The per-method counters that go-grpc-prometheus exports. */
@@ -70,7 +69,6 @@ export class CallRecord {
 
   sent(bytes: number): void {
     this.#method.counters.messagesSent++;
-    noteWork(1);
     this.#records.bytes.sentBytes += bytes;
   }
 

@@ -1,6 +1,5 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { noteWork } from "../../lib/runtime/light-load.ts";
 import { type Denial, overheadBytes, overShareError } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";
@@ -211,7 +210,6 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   #deliver(message: Uint8Array): void {
     const { route, service } = this.#plan;
     route.counters.messagesReceived++;
-    noteWork(1);
     service.counters.receivedBytes += message.length;
     try {
       if (route.handler.kind === "stream") {
@@ -505,7 +503,6 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
 
   #countSent(messageBytes: number): void {
     this.#plan.route.counters.messagesSent++;
-    noteWork(1);
     this.#plan.service.counters.sentBytes += messageBytes;
   }
 

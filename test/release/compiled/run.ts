@@ -1,8 +1,7 @@
 /** `npm run suite -- compiled [--server PATH]`: smoke test of the compiled binary. Part of `.ci/run`. */
 import assert from "node:assert/strict";
-import { readFileSync, realpathSync, symlinkSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { engineOptions } from "../../../src/lib/runtime/engine-options.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
@@ -12,11 +11,7 @@ import { Stopwatch } from "../../framework/stopwatch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { TestClient } from "../../framework/test-client.ts";
 
-const { binary, dir, options } = setUpSuite(
-  "compiled",
-  { emulated: { type: "boolean", default: false } },
-  "  --emulated      the server runs in an emulator, so /proc does not describe it",
-);
+const { binary, dir } = setUpSuite("compiled", {}, "");
 const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
@@ -83,30 +78,6 @@ await report.check("exits on SIGINT", async () => {
   server.signal("SIGINT");
   await server.exited;
 });
-if (process.platform === "linux" && !options.emulated) {
-  await report.check(
-    "applies the engine options, and keeps its name, descriptors and variables",
-    async () => {
-      const link = join(dir, "etcd");
-      symlinkSync(binary, link);
-      const [overridden, ...others] = Object.entries(engineOptions);
-      const restarted = await ServerProcess.ready({
-        binary: "/bin/sh",
-        leadingArgs: ["-c", 'exec "$0" "$@" 9<"$0"', link],
-        dir,
-        env: { [overridden![0]]: "123456" },
-      });
-      const proc = `/proc/${restarted.pid}`;
-      assert.equal(readFileSync(`${proc}/comm`, "utf8"), "etcd\n");
-      assert.equal(realpathSync(`${proc}/fd/9`), realpathSync(binary));
-      const variables = readFileSync(`${proc}/environ`, "utf8").split("\0");
-      for (const [name, text] of [[overridden![0], "123456"], ...others]) {
-        assert.ok(variables.includes(`${name}=${text}`), `${name}=${text}`);
-      }
-      await restarted.stop();
-    },
-  );
-}
 
 report.finish();
 process.exit();

@@ -1,10 +1,6 @@
-/** Entry point of the writer thread. */
-import { busyWork, noteWork, shrinkUnderLightLoad } from "../../../lib/runtime/light-load.ts";
-import { processMemory } from "../../../lib/runtime/memory-pressure.ts";
 import { collectNow } from "../../../lib/runtime/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { verifyBeforeOpen } from "./check.ts";
 import { confirmStoreRead, recoverWal } from "./confirm.ts";
 import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
@@ -17,8 +13,6 @@ import { SqliteWriter } from "./writer.ts";
  * seconds does not cause an fsync each time.
  */
 const idleAfterMs = 10_000;
-
-const bytesPerWork = 1024;
 
 /** Bytes written since the last garbage collection. */
 let uncollectedBytes = 0;
@@ -64,7 +58,6 @@ async function open(message: WorkerStart): Promise<void> {
     return;
   }
   send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
-  if (processMemory) shrinkUnderLightLoad(processMemory, systemClock);
   for (const request of pending.splice(0)) handle(request);
 }
 
@@ -74,8 +67,6 @@ function handle(request: Request): void {
     return;
   }
   clearTimeout(idleTimer);
-  // These process many rows, and write few or none.
-  if (["compact", "keys", "prefetch", "defragment"].includes(request.kind)) noteWork(busyWork / 4);
   const bytesBefore = writer.bytesWritten;
   try {
     send(handleRequest(writer, request));
@@ -87,7 +78,6 @@ function handle(request: Request): void {
   // Maintenance runs after the reply, so that it does not delay the caller.
   runMaintenance(() => writer?.needsCheckpoint && writer.checkpoint());
   const writtenBytes = writer.bytesWritten - bytesBefore;
-  noteWork(writtenBytes / bytesPerWork);
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
