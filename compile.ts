@@ -1,96 +1,81 @@
-/**
- * Builds the executable: `npm run compile`, or `bun compile.ts [--target bun-linux-arm64] [--outfile PATH]`.
- * The output is reproducible for the same sources and output file name. For archives of all platforms, use
- * `npm run release`.
- *
- * The main entry point is src/cmd/main.ts. Each worker, identified by its import of `parentPort` or `leanParentPort`, is an
- * additional entry point, which `lib/runtime/start-worker.ts` locates by its path in src/.
- */
+/** Builds the executable: `npm run compile`. For archives of all platforms, use `npm run release`. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-// Brings the table of message fields up to date.
+// These bring their generated files up to date.
 import "./scripts/api-types.ts";
+import "./scripts/crc32c-kernel.ts";
 import { buildConsole } from "./scripts/console.ts";
+import { aotTargets, buildExecutable, hostTarget } from "./scripts/executable.ts";
 import { bun, bundledPackages } from "./scripts/release/components.ts";
 import { licences } from "./scripts/release/documents.ts";
-import { withoutAddOns, withoutBuildPath } from "./scripts/release/paths.ts";
+import { root } from "./scripts/release/paths.ts";
 import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 
-const root = dirname(fileURLToPath(import.meta.url));
-const src = join(root, "src");
+const usage = `usage: npm run compile -- [options]
+  --target NAME    Bun's name of the platform, such as bun-linux-arm64 (default: ${hostTarget})
+  --outfile PATH   the executable (default: dist/etclite, with the name of a --target appended)
+  --aot            compile ahead of time, to machine code for this host (default on ${aotTargets.join(", ")})
+  --no-aot         make the JIT build, which takes seconds (default elsewhere, and for other targets)
+  --hardened       like --aot, with run-time checks of the compiler's assumptions; slower
+  --metafile PATH  write the list of bundled files as JSON
+  --licences PATH  write the licences of everything in the executable; requires --metafile`;
 
-const { values } = parseArgs({
-  options: {
-    target: { type: "string" },
-    outfile: { type: "string" },
-    /** Writes the list of bundled files as JSON. */
-    metafile: { type: "string" },
-    /** Writes the licences of everything in the executable. Requires `--metafile`. */
-    licences: { type: "string" },
-    /** These disable one optimization each, for benchmarking. */
-    "no-bytecode": { type: "boolean", default: false },
-    "no-minify": { type: "boolean", default: false },
-    "no-splitting": { type: "boolean", default: false },
-  },
-});
-
-const platform = values.target ?? `${process.platform}-${process.arch}`;
-const windows = /win32|windows/.test(platform);
-const named = values.target === undefined ? "etclite" : `etclite-${values.target.replace(/^bun-/, "")}`;
-const outfile = resolve(values.outfile ?? join(root, "dist", windows ? `${named}.exe` : named));
-
-function workers(): string[] {
-  return readdirSync(src, { recursive: true, encoding: "utf8" })
-    .filter((path) => path.endsWith(".ts") && !path.endsWith(".test.ts"))
-    .map((path) => join(src, path))
-    .filter((path) => /import\s*\{[^}]*\b(?:parentPort|leanParentPort)\b/.test(readFileSync(path, "utf8")));
+function fail(message: string, status: number): never {
+  console.error(message);
+  process.exit(status);
 }
 
-function gitSha(): string | undefined {
-  const git = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
-  return git.status === 0 ? git.stdout.trim() : undefined;
+function readOptions() {
+  const [path, flag] = [{ type: "string" }, { type: "boolean" }] as const;
+  const options = {
+    target: path,
+    outfile: path,
+    metafile: path,
+    licences: path,
+    aot: flag,
+    hardened: flag,
+    help: flag,
+  };
+  try {
+    return parseArgs({ options, allowNegative: true }).values;
+  } catch (error) {
+    return fail(`${(error as Error).message}\n${usage}`, 2);
+  }
 }
 
-function buildArguments(): string[] {
-  const sha = gitSha();
-  return [
-    "build",
-    "--compile",
-    "--root",
-    src,
-    "--outfile",
-    outfile,
-    ...(values.target === undefined ? [] : ["--target", values.target]),
-    ...(values.metafile === undefined ? [] : [`--metafile=${resolve(values.metafile)}`]),
-    ...(values["no-minify"] ? [] : ["--minify"]),
-    // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
-    ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm"]),
-    // Without splitting, all subcommands form one module and every start loads code that it does not need.
-    ...(values["no-splitting"] ? [] : ["--splitting"]),
-    // Startup code runs once, so compiling it costs more than it saves. See `delayCompilation`.
-    "--compile-jit-policy=30",
-    // The server must not pick up .env or bunfig.toml from its working directory.
-    "--no-compile-autoload-dotenv",
-    "--no-compile-autoload-bunfig",
-    ...withoutBuildPath,
-    ...withoutAddOns,
-    ...(sha === undefined ? [] : ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha)}`]),
-    join(src, "cmd", "main.ts"),
-    ...workers(),
-  ];
+const values = readOptions();
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
 }
+const { target = hostTarget, hardened = false, metafile } = values;
+const { aot = hardened || (target === hostTarget && aotTargets.includes(target)) } = values;
+if (hardened && !aot) fail("--hardened applies to machine code, and cannot be combined with --no-aot", 2);
+if (values.licences !== undefined && metafile === undefined) fail("--licences requires --metafile", 2);
+if (aot && target !== hostTarget)
+  fail(
+    `machine code for ${target} cannot be built on ${hostTarget}: build on that platform, or use --no-aot`,
+    2,
+  );
+
+const name = values.target === undefined ? "etclite" : `etclite-${target.replace(/^bun-/, "")}`;
+const outfile = resolve(
+  values.outfile ?? join(root, "dist", target.includes("windows") ? `${name}.exe` : name),
+);
+const git = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
 
 buildConsole();
-mkdirSync(dirname(outfile), { recursive: true });
-const build = spawnSync(process.execPath, buildArguments(), {
-  cwd: root,
-  stdio: ["ignore", "inherit", "inherit"],
-});
-if (build.status !== 0) process.exit(build.status ?? 1);
-if (platform.includes("darwin-x64")) writeFileSync(outfile, signAdHoc(readFileSync(outfile)));
+await buildExecutable(hardened ? "hardened" : aot ? "aot" : "jit", "src/cmd/main.ts", outfile, [
+  `--root=${join(root, "src")}`,
+  ...(target === hostTarget ? [] : [`--target=${target}`]),
+  ...(metafile === undefined ? [] : [`--metafile=${resolve(metafile)}`]),
+  ...(git.status === 0 ? [`--define=ETCLITE_GIT_SHA=${JSON.stringify(git.stdout.trim())}`] : []),
+]).catch(({ message }: Error) =>
+  fail(aot ? `${message}; --no-aot needs less memory, and no type check` : message, 1),
+);
+if (target.includes("darwin-x64")) writeFileSync(outfile, signAdHoc(readFileSync(outfile)));
 if (values.licences !== undefined)
-  writeFileSync(values.licences, licences([bun(), ...bundledPackages(values.metafile!)]));
+  writeFileSync(values.licences, licences([bun(), ...bundledPackages(metafile!)]));
 console.log(relative(process.cwd(), outfile) || outfile);

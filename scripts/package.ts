@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { protoFiles } from "../src/codec/gen/descriptors.ts";
+import { workerPaths } from "../src/lib/runtime/start-worker.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
@@ -93,9 +94,7 @@ run(
   "src/embed/npm/index.ts",
   "src/embed/npm/client.ts",
   "src/embed/npm/methods.ts",
-  "src/storage/backend/sqlite/worker.ts",
-  "src/backup/sorted-names-worker.ts",
-  "src/lib/runtime/password-worker.ts",
+  ...workerPaths.map((path) => `src/${path}`),
 );
 removeCreateRequire(join(out, "chunks"));
 await writeEntryPoints(join(out, "library"));

@@ -52,7 +52,7 @@ describe("the binary", () => {
       assert.match(printed[2] ?? "", /^Go Version: none \((Bun|Node|Deno) \d+\.\d+\.\d+/);
       assert.match(printed[3] ?? "", /^Go OS\/Arch: [a-z]+\/[a-z0-9]+$/);
       assert.equal(printed[4], `etclite Version: ${packageJson.version}`);
-      assert.equal(printed.length, 6);
+      assert.deepEqual(printed.slice(5), ["etclite Build: jit", ""]);
     }
   });
 

@@ -1,5 +1,6 @@
-/** The output of `--version`: etcd's lines, which other tools parse, followed by the etclite version. */
+/** The output of `--version`: etcd's lines, which other tools parse, followed by etclite's version and build. */
 import packageJson from "../../package.json" with { type: "json" };
+import { isAotBuild } from "../lib/runtime/build.ts";
 import { etcdVersion } from "../lib/versions.ts";
 
 /** Defined at build time by compile.ts. */
@@ -15,7 +16,7 @@ const goName = (name: string): string => goNames[name] ?? name;
 export const goOs: string = goName(process.platform);
 export const goArch: string = goName(process.arch);
 
-/** Returns the JavaScript runtime and its version, such as "Bun 1.4.5". */
+/** Returns the JavaScript runtime and its version, such as "Bun 1.5.0". */
 export function runtimeVersion(): string {
   const { bun, deno, node } = process.versions;
   if (bun) return `Bun ${bun}`;
@@ -31,6 +32,7 @@ export function versionText(): string {
     `Git SHA: ${gitSha}\n` +
     `Go Version: ${goVersion()}\n` +
     `Go OS/Arch: ${goOs}/${goArch}\n` +
-    `etclite Version: ${etcliteVersion}\n`
+    `etclite Version: ${etcliteVersion}\n` +
+    `etclite Build: ${isAotBuild ? "aot" : "jit"}\n`
   );
 }

@@ -1,8 +1,4 @@
-/**
- * Starts worker threads from etclite's source files. A file's URL depends on the build: in an executable from
- * `bun build --compile`, `import.meta.url` is the URL of the bundle at the root of a virtual directory, and
- * additional entry points are stored below that root under their paths in src/.
- */
+/** Starts worker threads from etclite's source files, in every kind of build. */
 import { EventEmitter } from "node:events";
 import type { Worker } from "node:worker_threads";
 
@@ -10,26 +6,26 @@ import type { Worker } from "node:worker_threads";
 const workerThreads = () => process.getBuiltinModule("node:worker_threads");
 const isBun = "bun" in process.versions;
 
-/** Matches the root of that virtual directory on Unix and on Windows. */
-const isCompiled = /^file:\/\/\/(?:\$bunfs|[A-Z]:\/(?:~|%7E)BUN)\//.test(import.meta.url);
-
-/** The npm package contains transpiled .js files. */
-const isBuilt = !isCompiled && import.meta.url.endsWith(".js");
-
-/** In the npm package this module is in chunks/, and in the sources it is in lib/runtime/. */
-const pathToRoot = isCompiled ? "./" : isBuilt ? "../" : "../../";
+/** The entry points of the workers, relative to src/. The builds bundle each one under that path. */
+export const workerPaths = [
+  "backup/sorted-names-worker.ts",
+  "lib/runtime/password-worker.ts",
+  "storage/backend/sqlite/worker.ts",
+] as const;
+type WorkerPath = (typeof workerPaths)[number];
 
 /**
- * Returns the URL of a source file, given its path in src/. compile.ts makes each worker's file an entry
- * point.
+ * This module is lib/runtime/start-worker.ts in the sources and in machine code, a .js file in chunks/ in the npm package, and a
+ * file at the root in the JIT build. With a relative URL, the ahead-of-time compiler would include every file that it could name.
  */
-export function sourceUrl(pathInSrc: string): URL {
-  const path = isBuilt ? pathInSrc.replace(/\.ts$/, ".js") : pathInSrc;
-  return new URL(`${pathToRoot}${path}`, import.meta.url);
+function urlOf(path: WorkerPath): URL {
+  const { url } = import.meta;
+  const file = url.endsWith(".js") ? path.replace(/ts$/, "js") : path;
+  return new URL(url.replace(/(?:lib\/runtime\/|chunks\/)?[^/]+$/, file));
 }
 
-export function startWorker(pathInSrc: string, workerData: unknown): Worker {
-  return new (workerThreads().Worker)(sourceUrl(pathInSrc), { workerData });
+export function startWorker(path: WorkerPath, workerData: unknown): Worker {
+  return new (workerThreads().Worker)(urlOf(path), { workerData });
 }
 
 /** Emits "message", "error" and "exit", as a `Worker` of `node:worker_threads` does. */
@@ -51,9 +47,9 @@ const web = globalThis as unknown as WebPort & { Worker: new (url: URL) => WebPo
  * Starts a worker that communicates through `leanParentPort`. On Bun it is a Web Worker, because
  * `node:worker_threads` loads the stream modules into every thread, which takes 2 MiB and delays startup.
  */
-export function startLeanWorker(pathInSrc: string): LeanWorker {
-  if (!isBun) return startWorker(pathInSrc, undefined);
-  const worker = new web.Worker(sourceUrl(pathInSrc));
+export function startLeanWorker(path: WorkerPath): LeanWorker {
+  if (!isBun) return startWorker(path, undefined);
+  const worker = new web.Worker(urlOf(path));
   const events = new EventEmitter();
   const exited = new Promise((resolve) => events.once("exit", resolve));
   worker.addEventListener("message", ({ data }) => events.emit("message", data));
