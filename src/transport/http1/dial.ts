@@ -5,8 +5,8 @@ import type { Clock } from "../../lib/clock.ts";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
 import { LookupError, lookupForSocket } from "../../lib/runtime/lookup-host.ts";
+import { useDirectIo } from "../../lib/runtime/socket-internals.ts";
 import { certificateErrorOf } from "../tls/client-error.ts";
 import { connectVerified, verified } from "../tls/connect-verified.ts";
 

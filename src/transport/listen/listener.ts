@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
-import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
+import { rawSocketOf, useDirectIo } from "../../lib/runtime/socket-internals.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
@@ -265,9 +265,4 @@ export class Listener {
     this.#remoteAddresses.set(socket, remoteAddress);
     socket.on("close", () => this.undecided.delete(socket));
   }
-}
-
-/** Returns the socket underlying a TLS socket, or undefined if the runtime does not expose it. */
-function rawSocketOf(socket: TLSSocket): Socket | undefined {
-  return (socket as { _parent?: Socket })._parent ?? undefined;
 }

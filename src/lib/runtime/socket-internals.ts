@@ -1,8 +1,9 @@
 /**
- * Shortens the path between a `node:net` or `node:tls` socket and the kernel.
+ * The only code that uses private interfaces of a runtime. Their meaning can change in any release, so sockets are modified only
+ * on versions that have passed transport/listen/socket-internals.test.ts. On all others, the public interfaces apply.
  *
- * On Bun these sockets are JavaScript streams around a native socket. For every chunk the stream runs its state machine and
- * schedules a tick, which costs about as much as the native read and write together and is a lot of code for the JIT compiler.
+ * On Bun, sockets are JavaScript streams around a native socket. For every chunk the stream runs its state machine and
+ * schedules a tick, which adds about a tenth to the CPU time of a small request.
  * The stream is needed only to buffer, so chunks bypass it whenever nothing is buffered. That is as fast as `Bun.listen`, and
  * leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation on all runtimes.
  */
@@ -12,9 +13,9 @@ import { Socket } from "node:net";
 interface NativeSocket {
   /** Returns the number of bytes accepted, which is negative if the socket is closed. Does not buffer the rest. */
   write(bytes: Uint8Array): number;
-  /** From Bun 1.5 on, `Socket.resume` does not undo it. */
-  pause?(): void;
-  resume?(): void;
+  /** `Socket.resume` does not undo it. */
+  pause(): void;
+  resume(): void;
 }
 
 type BunSocket = Socket & { readonly _handle?: NativeSocket | null };
@@ -22,8 +23,13 @@ type BunSocket = Socket & { readonly _handle?: NativeSocket | null };
 type DenoSocket = Socket & { readonly _handle?: { readonly reading: boolean; readStop(): number } | null };
 type WriteCallback = (error?: Error | null) => void;
 
-const isBun = "bun" in process.versions;
-const isDeno = "deno" in process.versions;
+/** Whether `versions`, as in `process.versions`, names a runtime whose internals have been tested. */
+export function hasTestedInternals({ bun, deno }: Readonly<Record<string, string | undefined>>): boolean {
+  return bun === "1.5.0" || deno?.startsWith("2.9.") === true;
+}
+
+const isTestedBun = "bun" in process.versions && hasTestedInternals(process.versions);
+const isTestedDeno = "deno" in process.versions && hasTestedInternals(process.versions);
 const { push: pushToStream, write: writeToStream } = Socket.prototype;
 
 /**
@@ -35,8 +41,8 @@ const { push: pushToStream, write: writeToStream } = Socket.prototype;
  * if `writableLength` is 0 after the write; on a direct TLS socket that is the normal case.
  */
 export function useDirectIo(socket: Socket): void {
-  if (isDeno && "encrypted" in socket) deferReadStop(socket);
-  if (!isBun) return;
+  if (isTestedDeno && "encrypted" in socket) deferReadStop(socket);
+  if (!isTestedBun) return;
   socket.push = push;
   socket.write = write;
 }
@@ -44,12 +50,17 @@ export function useDirectIo(socket: Socket): void {
 /** Like `Socket.pause`. Bun would keep reading until the stream's buffer is full, which can take another 512 KiB. */
 export function pauseReading(socket: BunSocket): void {
   socket.pause();
-  if (!isBun) return;
+  if (!isTestedBun) return;
   setImmediate(() => {
     if (!socket.isPaused()) return;
-    socket._handle?.pause?.();
-    socket.once("resume", () => socket._handle?.resume?.());
+    socket._handle?.pause();
+    socket.once("resume", () => socket._handle?.resume());
   });
+}
+
+/** Returns the socket underlying a server's TLS socket, or undefined if the runtime does not expose it. */
+export function rawSocketOf(socket: Socket & { readonly _parent?: unknown }): Socket | undefined {
+  return socket._parent instanceof Socket ? socket._parent : undefined;
 }
 
 /**

@@ -3,9 +3,16 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import net, { type AddressInfo, type Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import tls from "node:tls";
+import packageJson from "../../../package.json" with { type: "json" };
 import { Prng } from "../../lib/prng.ts";
-import { useDirectIo } from "../../lib/runtime/direct-socket.ts";
+import {
+  hasTestedInternals,
+  pauseReading,
+  rawSocketOf,
+  useDirectIo,
+} from "../../lib/runtime/socket-internals.ts";
 import { testCertificates } from "../testing/certificates.ts";
 
 /** Returns both ends of a connection, paused and with direct I/O. */
@@ -27,7 +34,30 @@ async function connectPair(t: TestContext, isSecure: boolean): Promise<[Socket, 
   return [accepted, client];
 }
 
-const skip = "bun" in process.versions ? false : "only Bun has a direct path";
+const isDirect = "bun" in process.versions && hasTestedInternals(process.versions);
+const skip = isDirect ? false : "only a tested version of Bun has a direct path";
+
+it("uses the internals of the pinned Bun, and of no unknown version", () => {
+  const { bun } = packageJson.devDependencies;
+  assert.ok(hasTestedInternals({ bun }), `name Bun ${bun} in hasTestedInternals if this file then passes`);
+  for (const versions of [{ bun: "1.5.99" }, { deno: "3.0.0" }, { node: "24.0.0" }])
+    assert.ok(!hasTestedInternals(versions));
+});
+
+it("finds the socket under a TLS socket", async (t) => {
+  const server = tls.createServer(testCertificates.server1);
+  const listener = net.createServer((socket) => server.emit("connection", socket));
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  const { port } = listener.address() as AddressInfo;
+  const client = tls.connect({ host: "127.0.0.1", port, ca: testCertificates.authority });
+  const [[raw], [secure]] = await Promise.all([
+    once(listener, "connection"),
+    once(server, "secureConnection"),
+  ]);
+  listener.close();
+  for (const socket of [client, secure]) t.after(() => socket.on("error", () => {}).destroy());
+  assert.ok(rawSocketOf(secure) === raw);
+});
 
 for (const isSecure of [false, true]) {
   describe(`direct I/O ${isSecure ? "with" : "without"} TLS`, () => {
@@ -72,6 +102,21 @@ for (const isSecure of [false, true]) {
       sender.end(Buffer.alloc(300_000));
       await once(receiver.resume(), "end");
       assert.equal(receivedBytes, 300_000);
+    });
+
+    it("reads again after each pause, and buffers nothing meanwhile on the direct path", async (t) => {
+      const [sender, receiver] = await connectPair(t, isSecure);
+      const severalIterations = async () => {
+        for (let count = 0; count < 10; count++) await nextIteration();
+      };
+      receiver.on("data", () => pauseReading(receiver));
+      for (let round = 0; round < 4; round++) {
+        await new Promise((resolve) => sender.write(Buffer.of(round), resolve));
+        await severalIterations();
+        if (isDirect && round > 0) assert.equal(receiver.readableLength, 0);
+        assert.deepEqual(await once(receiver.resume(), "data"), [Buffer.of(round)]);
+        await severalIterations();
+      }
     });
 
     it("reports a write after the end", async (t) => {
