@@ -29,6 +29,11 @@ interface FunctionCoverage {
   readonly paths: Set<string>;
 }
 
+export type Coverage = Pick<BlockCoverage, "take" | "isNew" | "add" | "blocks">;
+
+/** For machine code, which reports no coverage. */
+export const noCoverage: Coverage = { take: async () => new Map(), isNew: () => false, add() {}, blocks: 0 };
+
 export class BlockCoverage {
   readonly #session = new Session();
   readonly #covers: (url: string) => boolean;

@@ -3,7 +3,7 @@
  * corpus.
  */
 import type { Random } from "../framework/random.ts";
-import type { BlockCoverage, CoverageSample } from "./block-coverage.ts";
+import type { Coverage, CoverageSample } from "./block-coverage.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 
@@ -27,7 +27,7 @@ export interface Failure {
 
 export interface FuzzerOptions {
   readonly target: Target;
-  readonly coverage: BlockCoverage;
+  readonly coverage: Coverage;
   readonly random: Random;
   /** Called before each input runs, so that the last input can be identified if this process dies. */
   readonly onInput?: (input: Uint8Array) => void;

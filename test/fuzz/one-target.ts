@@ -6,9 +6,10 @@ import { createHash } from "node:crypto";
 import { mkdirSync, openSync, readdirSync, readFileSync, writeFileSync, writevSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { isAotBuild } from "../../src/lib/runtime/build.ts";
 import { repository } from "../framework/paths.ts";
 import { Random } from "../framework/random.ts";
-import { BlockCoverage } from "./block-coverage.ts";
+import { BlockCoverage, noCoverage } from "./block-coverage.ts";
 import { Fuzzer } from "./fuzzer.ts";
 import { type Goal, isOver, type Progress } from "./progress.ts";
 import { openTarget } from "./targets.ts";
@@ -25,9 +26,11 @@ const { values } = parseArgs({
 
 /** Coverage includes etclite's sources and the YAML parser used for configuration files. */
 const covered = [`${repository}/src/`, `${repository}/node_modules/yaml/`];
-const coverage = await BlockCoverage.start(
-  (url) => covered.some((dir) => url.includes(dir)) && !url.includes("/testing/"),
-);
+const coverage = isAotBuild
+  ? noCoverage
+  : await BlockCoverage.start(
+      (url) => covered.some((dir) => url.includes(dir)) && !url.includes("/testing/"),
+    );
 const random = new Random(Number(values.seed));
 const target = await openTarget(values.target, random.fork());
 
@@ -47,12 +50,13 @@ const corpusDir = join(values.dir, "corpus", values.target);
 mkdirSync(corpusDir, { recursive: true });
 const lastInput = openSync(join(values.dir, `${values.target}.last`), "w");
 const length = new Uint32Array(1);
+const corpus = readdirSync(corpusDir).map((name) => inputIn(join(corpusDir, name)));
 const fuzzer = new Fuzzer({
-  target,
+  // Without coverage, only seeds are kept.
+  ...(isAotBuild ? { target: { ...target, seeds: [...corpus, ...target.seeds] } } : { target, corpus }),
   coverage,
   random,
   memoryBytesMax: 2 ** 30,
-  corpus: readdirSync(corpusDir).map((name) => inputIn(join(corpusDir, name))),
   onNew(input) {
     writeFileSync(join(corpusDir, createHash("sha1").update(input).digest("hex")), input);
   },

@@ -2,9 +2,9 @@
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, resolve as resolvePath } from "node:path";
 import { parseArgs } from "node:util";
+import { buildExecutable } from "../../scripts/executable.ts";
 import { killOnExit, lineSplitter } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { seedFrom } from "../framework/random.ts";
@@ -25,6 +25,7 @@ const { values } = parseArgs({
     quiet: { type: "string", default: "0" },
     seed: { type: "string" },
     jobs: { type: "string", default: String(availableParallelism()) },
+    build: { type: "string" },
     replay: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -36,6 +37,7 @@ if (values.help) {
   --quiet N       continue until no new code is reached for N minutes (0)
   --seed N        random seed (default: random)
   --jobs N        targets to run in parallel (default: number of CPUs)
+  --build KIND    compile the targets and the server first: aot or hardened
   --replay FILE   run --target on one failing input saved in .scratch/fuzz
 
 Targets:`);
@@ -59,14 +61,14 @@ if (unknown.length > 0 || !(seconds >= 0) || !(quietSeconds >= 0) || !(jobs >= 1
 const seed = seedFrom(values.seed);
 const dir = join(repository, ".scratch", "fuzz");
 mkdirSync(dir, { recursive: true });
-const binary = fileURLToPath(new URL("./one-target.ts", import.meta.url));
+const start = await prepare(values.build);
 const report = new Report({ prefix: "fuzz" });
 
 if (values.replay !== undefined) {
-  const args = [binary, "--target", targets[0]!, "--replay", values.replay];
-  const child = spawn(process.execPath, args, { stdio: "inherit" });
-  killOnExit(child);
-  process.exit(await new Promise<number>((resolve) => child.once("exit", (code) => resolve(code ?? 1))));
+  const child = start(["--target", targets[0]!, "--replay", resolvePath(values.replay)]);
+  child.stdout.pipe(process.stdout);
+  child.stderr.pipe(process.stderr);
+  process.exit(await new Promise<number>((resolve) => child.once("close", (code) => resolve(code ?? 1))));
 }
 console.log(`seed ${seed}`);
 const waiting = [...targets];
@@ -78,13 +80,34 @@ await Promise.all(Array.from({ length: jobs }, runWorker));
 console.log(`${executions} inputs without a failure`);
 report.finish();
 
+/** Returns a function that starts one-target.ts, from source or compiled as `build`. */
+async function prepare(build: string | undefined) {
+  const entry = "test/fuzz/one-target.ts";
+  const env = { ...process.env };
+  let [command, leadingArgs] = [process.execPath, [entry]];
+  if (build === "aot" || build === "hardened") {
+    [command, leadingArgs] = [join(dir, `fuzzer-${build}`), []];
+    env["ETCLITE_PROGRAM"] ??= join(dir, `etclite-${build}`);
+    if (targets.includes("server") && process.env["ETCLITE_PROGRAM"] === undefined)
+      await buildExecutable(build, "src/cmd/main.ts", env["ETCLITE_PROGRAM"]);
+    await buildExecutable(build, entry, command);
+  } else if (build !== undefined) {
+    console.error(`unknown --build ${build}; expected aot or hardened`);
+    process.exit(2);
+  }
+  return (args: readonly string[]) => {
+    const child = spawn(command, [...leadingArgs, ...args], { cwd: repository, env });
+    killOnExit(child);
+    return child;
+  };
+}
+
 type Line = Progress | { readonly failure: string; readonly file: string };
 
 async function fuzz(target: string): Promise<void> {
   const options = { target, seed: String(seed), dir, goal: JSON.stringify({ seconds, quietSeconds }) };
   const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-  const child = spawn(process.execPath, [binary, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-  killOnExit(child);
+  const child = start(args);
   const failures: string[] = [];
   let last: Progress | undefined;
   let stderrTail = "";
@@ -118,7 +141,8 @@ async function fuzz(target: string): Promise<void> {
 function describe(progress: Progress): string {
   const { seconds, executions, blocks, lastNewSeconds, slowestMs, memoryMiB } = progress;
   const lastNew = `the last new one after ${Math.round(lastNewSeconds)} of ${Math.round(seconds)} s`;
-  return `${executions} runs, ${blocks} blocks, ${lastNew}, slowest input ${slowestMs.toFixed(1)} ms, memory ${memoryMiB} MiB`;
+  const coverage = blocks === 0 ? "" : ` ${blocks} blocks, ${lastNew},`;
+  return `${executions} runs,${coverage} slowest input ${slowestMs.toFixed(1)} ms, memory ${memoryMiB} MiB`;
 }
 
 /** Saves the input that was running when the process died, and returns a note for the report. */

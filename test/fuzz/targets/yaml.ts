@@ -1,15 +1,13 @@
 /** A configuration file. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { entries } from "../../../src/config/config.ts";
 import { load } from "../../../src/config/testing/load.ts";
-import { repository } from "../../framework/paths.ts";
 import type { Target } from "../target.ts";
 
 export async function open(): Promise<Target> {
   // Load the YAML parser, the schema and other lazy modules before measuring.
   await load({ args: ["--config-file", "c.yml"], files: { "c.yml": "name: a\n" } });
-  const example = readFileSync(join(repository, "etcd-config.example.yml"), "utf8");
+  const example = readFileSync("etcd-config.example.yml", "utf8");
   const sections = example.split(/\n(?=[a-z#])/).filter((text) => /^[a-z]/m.test(text));
   const keys = entries.flatMap(([, { yaml }]) => (yaml === undefined ? [] : [`\n${yaml}: `]));
   return {
