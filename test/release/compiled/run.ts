@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { runConcurrentLoad } from "../../framework/concurrent-load.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
@@ -10,16 +11,18 @@ import { ServerProcess } from "../../framework/server-process.ts";
 import { Stopwatch } from "../../framework/stopwatch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { TestClient } from "../../framework/test-client.ts";
+import { featureChecks } from "./features.ts";
 
-const { binary, dir } = setUpSuite("compiled", {}, "");
+const { binary, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
 
-await report.check("--version prints the etcd version", async () => {
+await report.check("--version prints the etcd version and the build", async () => {
   const { stdout, status } = await exec(binary, ["--version"]);
   assert.equal(status, 0);
   assert.match(stdout, /^etcd Version: 3\.7\.5$/m);
+  assert.match(stdout, /^etclite Build: (aot|jit)$/m);
 });
 await report.check("an unknown flag is rejected", async () => {
   const { status, stderr, stdout } = await exec(binary, ["--no-such-flag"]);
@@ -55,6 +58,7 @@ await report.check("put and get through JSON", async () => {
   });
   assert.equal(found.kvs[0]?.value, base64(value));
 });
+await report.check("completes concurrent calls", () => runConcurrentLoad(server.clientPort), 300_000);
 await report.check("a second server on the same data directory fails to start", async () => {
   const second = await ServerProcess.start({ binary, dir });
   const exit = await second.exited;
@@ -78,6 +82,9 @@ await report.check("exits on SIGINT", async () => {
   server.signal("SIGINT");
   await server.exited;
 });
+for (const [at, [name, check]] of Object.entries(featureChecks).entries()) {
+  await report.check(name, () => check(binary, join(dir, `feature-${at}`)), 300_000);
+}
 
 report.finish();
 process.exit();
