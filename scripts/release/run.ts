@@ -6,7 +6,7 @@
  * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
  * signed if ETCLITE_SIGNING_KEY is set.
  *
- * The build fails if a result of `npm run prove` predates the code. `--unproved` builds unsigned artifacts anyway, for tests.
+ * The build fails unless `npm run prove -- --check` passes. `--unproved` builds unsigned artifacts anyway, for tests.
  */
 import { spawnSync } from "node:child_process";
 import {

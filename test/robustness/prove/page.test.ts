@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { releaseBlockers } from "./gate.ts";
 import { guarantees } from "./guarantees.ts";
-import { outdated, shortTable, stalePages, summaryOf } from "./page.ts";
+import { shortTable, stalePages, summaryOf } from "./page.ts";
 import { codeHash, type Result, readResults } from "./results.ts";
 
 const guarantee = {
@@ -21,7 +22,9 @@ const passed: Result = {
   failures: 0,
   seconds: 1,
 };
-const proof = { guarantees: [guarantee], results: { [guarantee.command]: passed }, code: "a" };
+const proof = { guarantees: [guarantee], results: { [guarantee.command]: passed } };
+const readmeWith = (limitation: string) =>
+  `## Correctness\n**Durability**\n## Status and limitations\n- ${limitation}\n## Links\n**Durability**\n`;
 const rowsOf = (table: string) => table.trimEnd().split("\n").slice(2);
 
 describe("the results of the proof", () => {
@@ -33,16 +36,24 @@ describe("the results of the proof", () => {
 
   it("are shown with their date and commit", () => {
     assert.deepEqual(rowsOf(shortTable(proof)), ["| Durability | 12 pulls | 2026-12-23, 12345678 |"]);
-    assert.deepEqual(outdated(proof), []);
+    assert.match(shortTable({ ...proof, results: {} }), /Not verified/);
   });
 
-  it("are outdated after a change of the code or of the command", () => {
-    const otherCode = { ...proof, code: "b" };
-    assert.match(shortTable(otherCode), /12345678, \*\*outdated\*\*/);
-    assert.equal(outdated(otherCode).length, 1);
+  it("block a release after a change of the code or of the command, even if listed as a limitation", () => {
+    assert.deepEqual(releaseBlockers(proof, "a", ""), []);
+    const readme = readmeWith("**Durability** failed.");
+    assert.match(releaseBlockers(proof, "b", readme).join(), /Durability: no result/);
     const otherCommand = { ...proof, guarantees: [{ ...guarantee, command: "npm run suite -- push" }] };
-    assert.match(shortTable(otherCommand), /Not verified/);
-    assert.equal(outdated(otherCommand).length, 1);
+    assert.match(releaseBlockers(otherCommand, "a", readme).join(), /Durability: no result/);
+  });
+
+  it("block a release after a failed run, unless the README lists it as a limitation", () => {
+    for (const summary of [null, "12 pulls"]) {
+      const failed = { ...proof, results: { [guarantee.command]: { ...passed, summary, failures: 1 } } };
+      assert.deepEqual(releaseBlockers(failed, "a", readmeWith("**Durability** failed.")), []);
+      for (const other of ["Durability depends on the disk.", "**Durability, simulated** failed."])
+        assert.match(releaseBlockers(failed, "a", readmeWith(other)).join(), /Durability: failed/);
+    }
   });
 
   it("show every failure in the README", () => {
@@ -75,7 +86,11 @@ describe("the results of the proof", () => {
   });
 
   it("are what the documents claim", () => {
-    const paths = stalePages({ guarantees, results: readResults(), code: codeHash() });
-    assert.deepEqual(paths, [], `stale claims in ${paths.join(" and ")}; run npm run prove -- --page`);
+    const paths = stalePages({ guarantees, results: readResults() });
+    assert.deepEqual(
+      paths,
+      [],
+      `results.json differs from ${paths.join(" and ")}; run npm run prove -- --page`,
+    );
   });
 });

@@ -5,17 +5,11 @@ import { repository } from "../../framework/paths.ts";
 import type { Guarantee } from "./guarantees.ts";
 import type { Result, Results } from "./results.ts";
 
-/** What the tables are generated from. */
+/** What the tables are generated from. Each row names its commit, so it stays true when the code changes. */
 export interface Proof {
   readonly guarantees: readonly Guarantee[];
   readonly results: Results;
-  /** `codeHash` of the current sources. */
-  readonly code: string;
 }
-
-/** Returns the guarantees that have no result, whether passed or failed, for the current sources. */
-export const outdated = ({ guarantees, results, code }: Proof): Guarantee[] =>
-  guarantees.filter(({ command }) => results[command]?.code !== code);
 
 /** Returns the paths of the documents whose tables differ from the results. */
 export const stalePages = (proof: Proof): string[] =>
@@ -32,33 +26,32 @@ export function pagesOf(proof: Proof): Map<string, string> {
   );
 }
 
-const readPage = (path: string): string =>
+export const readPage = (path: string): string =>
   readFileSync(join(repository, path), "utf8").replaceAll("\r\n", "\n");
 
 /** The README's table: a selection of the guarantees, and every one that has failed. */
-export function shortTable({ guarantees, results, code }: Proof): string {
+export function shortTable({ guarantees, results }: Proof): string {
   const rows = guarantees
     .filter(({ isInReadme, command }) => isInReadme || results[command]?.failures)
-    .map(({ title, command }) => [title, ...cellsOf(results[command], code)]);
+    .map(({ title, command }) => [title, ...cellsOf(results[command])]);
   return tableOf(["Property", "Evidence", "Run"], rows);
 }
 
-function fullTable({ guarantees, results, code }: Proof): string {
+function fullTable({ guarantees, results }: Proof): string {
   const rows = guarantees.map(({ title, statement, method, command }) => [
     `**${title}.** ${statement}`,
     `${method}<br>\`${command}\``,
-    ...cellsOf(results[command], code),
+    ...cellsOf(results[command]),
   ]);
   return tableOf(["Guarantee", "Test", "Result", "Run"], rows);
 }
 
-function cellsOf(result: Result | undefined, code: string): [evidence: string, run: string] {
+function cellsOf(result: Result | undefined): [evidence: string, run: string] {
   if (result === undefined) return ["**Not verified**", "None"];
-  const mark = result.code === code ? "" : ", **outdated**";
   const retried = result.failures > 0 ? `; **failed runs: ${result.failures}**` : "";
   return [
     result.summary === null ? "**Failed**" : result.summary + retried,
-    `${result.date}, ${result.commit}${mark}`,
+    `${result.date}, ${result.commit}`,
   ];
 }
 

@@ -11,8 +11,9 @@ import { parseArgs } from "node:util";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
+import { outdated, releaseBlockers } from "./gate.ts";
 import { type Guarantee, guarantees } from "./guarantees.ts";
-import { outdated, pagesOf, stalePages, summaryOf } from "./page.ts";
+import { pagesOf, readPage, stalePages, summaryOf } from "./page.ts";
 import { codeHash, productPaths, readResults, writeResults } from "./results.ts";
 
 /** Leaves time to build a suite's tools on first use. */
@@ -33,13 +34,14 @@ if (values.help) {
   console.log(`usage: npm run prove -- [options]
   --only TEXT     run only commands that contain TEXT
   --again         also run the commands that have passed on this code
-  --page          run nothing; regenerate the tables, which marks outdated results
-  --check         run nothing; exit with status 1 if a result is missing or outdated, or a table differs from it`);
+  --page          run nothing; regenerate the tables
+  --check         run nothing; exit with status 1 if the results do not allow a release`);
   process.exit(0);
 }
 
 const results = { ...readResults() };
-const proof = { guarantees, results, code: codeHash() };
+const proof = { guarantees, results };
+const code = codeHash();
 const git = async (...args: string[]) => (await mustExec("git", args, { cwd: repository })).stdout.trim();
 
 function writePages(): void {
@@ -55,14 +57,14 @@ if (values.page) {
   writePages();
   process.exit(0);
 }
-const stale = outdated(proof);
 if (values.check) {
-  const titles = stale.map(({ title }) => title).join(", ");
-  if (stale.length > 0) end(1, `no result for the current code: ${titles}\nrun npm run prove`);
+  const blockers = releaseBlockers(proof, code, readPage("README.md"));
+  if (blockers.length > 0) end(1, blockers.join("\n"));
   if (stalePages(proof).length > 0) end(1, "the tables differ from the results; run npm run prove -- --page");
   process.exit(0);
 }
 
+const stale = outdated(proof, code);
 const chosen = guarantees.filter(({ command }) => command.includes(values.only));
 if (chosen.length === 0) end(2, `--only: no command contains "${values.only}"`);
 const changes = await git("status", "--porcelain", "--", ...productPaths, ":!*.test.ts", ":!*.md");
@@ -82,12 +84,12 @@ async function prove(guarantee: Guarantee): Promise<void> {
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   const log = join(logDir, `${title.replaceAll(/\W+/g, "-").toLowerCase()}-${Date.now()}.log`);
   writeFileSync(log, stdout + stderr);
-  if (codeHash() !== proof.code) end(2, "the code has changed during the run; commit it and run again");
+  if (codeHash() !== code) end(2, "the code has changed during the run; commit it and run again");
   const summary = status === 0 ? summaryOf(guarantee, stdout + stderr) : null;
   const date = new Date().toISOString().slice(0, 10);
   const earlierFailures = stale.includes(guarantee) ? 0 : results[command]!.failures;
   const failures = earlierFailures + (summary === null ? 1 : 0);
-  results[command] = { summary, date, commit, code: proof.code, failures, seconds };
+  results[command] = { summary, date, commit, code, failures, seconds };
   const recorded = guarantees.filter(({ command }) => command in results);
   writeResults(Object.fromEntries(recorded.map(({ command }) => [command, results[command]!])));
   writePages();
