@@ -18,7 +18,7 @@ export interface Comparison<Field extends string> {
   readonly settings: string;
   readonly workloads: readonly string[];
   readonly columns: readonly Column<Field>[];
-  measure(subject: Subject, workload: string): Promise<Readonly<Record<Field, number>>>;
+  measure(subject: Subject, workload: string, round: number): Promise<Readonly<Record<Field, number>>>;
 }
 
 const meanRow = "geometric mean";
@@ -54,7 +54,7 @@ async function measureRounds<Field extends string>(
 ): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of orderForRound(context, round)) {
-      const measured = await comparison.measure(subject, workload);
+      const measured = await comparison.measure(subject, workload, round);
       for (const column of comparison.columns) {
         context.results.add(metricOf(comparison, workload, column), subject.name, measured[column.field]);
       }

@@ -21,6 +21,8 @@ export interface Context {
   readonly minutes: number;
   /** Multiplier for the number of requests in a throughput run, and for the keys that an application preloads. */
   readonly scale: number;
+  /** A directory with Kubernetes binaries. If undefined, they are built from source. */
+  readonly kubernetesDir: string | undefined;
   readonly applications: ApplicationOptions;
 }
 
@@ -54,6 +56,12 @@ export const withOptions = (context: Context, options: Partial<ApplicationOption
   ...context,
   applications: { ...context.applications, ...options },
 });
+
+/** Returns the flags that `--flag` and `--etclite-flag` add to a subject's servers. */
+export const extraFlagsOf = ({ applications }: Context, { name }: Subject): string[] => [
+  ...applications.flags,
+  ...(name === "etclite" ? applications.etcliteFlags : []),
+];
 
 /** Returns the subjects in an order that alternates between rounds, so that neither always runs first. */
 export function orderForRound(context: Context, round: number): readonly Subject[] {

@@ -6,7 +6,7 @@ import { Cluster } from "../test/framework/cluster/cluster.ts";
 import { PeerNetwork } from "../test/framework/cluster/peer-network.ts";
 import { exec, mustExec } from "../test/framework/exec.ts";
 import { buildGoBinary, tool } from "../test/framework/tools.ts";
-import type { Context, Shape, Subject } from "./context.ts";
+import { type Context, extraFlagsOf, type Shape, type Subject } from "./context.ts";
 
 /** The deployments, by the names that `--shapes` accepts. */
 export const shapes = {
@@ -55,8 +55,7 @@ export async function withDeployment<T>(
     `--quota-backend-bytes=${quotaBytes}`,
     "--log-level=error",
     ...(tls?.serverFlags ?? []),
-    ...context.applications.flags,
-    ...(subject.name === "etclite" ? context.applications.etcliteFlags : []),
+    ...extraFlagsOf(context, subject),
   ];
   const options = { binary: subject.binary, dir, size: shape.members, network, flags };
   const cluster = await Cluster.create({ ...options, tls: { clients: shape.tls, peers: shape.tls } });

@@ -23,6 +23,7 @@ const { values: options } = parseArgs({
     ...commonOptions,
     etcd: { type: "string" },
     reference: { type: "string" },
+    "kubernetes-dir": { type: "string" },
     only: { type: "string", default: publishedNames.join() },
     "no-etcd": { type: "boolean", default: false },
     rounds: { type: "string" },
@@ -49,6 +50,8 @@ ${commonHelp}
   --etcd PATH     the etcd to compare with (default: 3.7.5, built from its Go module)
   --reference PATH
                   compare with another build of etclite instead of etcd
+  --kubernetes-dir DIR
+                  a directory with kube-apiserver and kube-controller-manager (default: built from their Go modules)
   --no-etcd       measure etclite only
   --only LIST     workloads to run: ${allNames.join()}
                   (default ${publishedNames.join()}; memory, latency, reads and start share one data set)
@@ -119,6 +122,7 @@ const context: Context = {
   keys: Number(options.keys ?? (options.quick ? 100_000 : 1_000_000)),
   minutes: Number(options.minutes ?? (options.quick ? 0.5 : 10)),
   scale: options.quick ? 0.1 : 1,
+  kubernetesDir: options["kubernetes-dir"],
   applications,
 };
 

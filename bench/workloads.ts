@@ -8,6 +8,7 @@ import { clusterThroughput } from "./cluster/throughput.ts";
 import { cold, coldWithLimit } from "./cold.ts";
 import type { Context } from "./context.ts";
 import { compareWithKine } from "./kine.ts";
+import { kubernetes } from "./kubernetes.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
 import { sharedLog } from "./shared-log.ts";
@@ -27,6 +28,7 @@ interface Workload {
 
 /** The workloads of docs/reference/performance.md, which run by default. */
 export const publishedNames = [
+  "kubernetes",
   "cold",
   "cold-limit",
   "applications",
@@ -39,6 +41,7 @@ export const publishedNames = [
 ];
 
 export const workloads: readonly Workload[] = [
+  { names: ["kubernetes"], run: kubernetes },
   { names: ["cold"], run: (context) => cold(context) },
   { names: ["cold-limit"], run: coldWithLimit },
   { names: ["applications"], run: (context) => applications(context) },

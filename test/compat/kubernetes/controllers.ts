@@ -52,7 +52,11 @@ export async function controllerChecks(world: World, report: Report): Promise<vo
   await stopStore(members);
 }
 
-export async function startControllers(world: World, api: ApiServer): Promise<Daemon> {
+export async function startControllers(
+  world: World,
+  api: ApiServer,
+  extraFlags: readonly string[] = [],
+): Promise<Daemon> {
   const { path } = world.files;
   const config = writeKubeconfig(world.files, "controllers", api.url);
   const flags = [
@@ -62,6 +66,7 @@ export async function startControllers(world: World, api: ApiServer): Promise<Da
     `--root-ca-file=${path("ca.crt")}`,
     `--service-account-private-key-file=${path("sa.key")}`,
     "--use-service-account-credentials=true",
+    ...extraFlags,
   ];
   return new Daemon(world.binaries.controllers, flags, join(world.createDir("controllers"), "log"));
 }

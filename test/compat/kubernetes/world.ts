@@ -1,13 +1,13 @@
 /** Starts stores and API servers with kubeadm's configuration. */
 import { mkdirSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import type { Settings } from "../../framework/cluster/member.ts";
 import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { PostgresServer } from "../../framework/postgres.ts";
 import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
-import { tool } from "../../framework/tools.ts";
+import { type ToolName, tool } from "../../framework/tools.ts";
 import { untilRedundant, type WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { createFiles, type Files, writeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
@@ -33,13 +33,14 @@ export interface KubeBinaries {
   readonly scheduler: string;
 }
 
-/** Builds the Kubernetes binaries if necessary, which is slow the first time. */
-export async function kubeBinaries(): Promise<KubeBinaries> {
+/** Returns the paths of the Kubernetes binaries in `dir`. Without `dir`, builds them, which is slow the first time. */
+export async function kubeBinaries(dir?: string): Promise<KubeBinaries> {
+  const pathOf = async (name: ToolName) => (dir === undefined ? await tool(name) : resolve(dir, name));
   return {
-    apiserver: await tool("kube-apiserver"),
-    kubectl: await tool("kubectl"),
-    controllers: await tool("kube-controller-manager"),
-    scheduler: await tool("kube-scheduler"),
+    apiserver: await pathOf("kube-apiserver"),
+    kubectl: await pathOf("kubectl"),
+    controllers: await pathOf("kube-controller-manager"),
+    scheduler: await pathOf("kube-scheduler"),
   };
 }
 

@@ -1,0 +1,189 @@
+/** Measures what the datastore costs under a real Kubernetes control plane, in each phase of the control plane's life. */
+import { createHash } from "node:crypto";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { startControllers } from "../test/compat/kubernetes/controllers.ts";
+import type { Daemon } from "../test/compat/kubernetes/daemon.ts";
+import type { KubeClient } from "../test/compat/kubernetes/kube-client.ts";
+import { metric } from "../test/compat/kubernetes/metrics.ts";
+import { type ApiServer, kubeBinaries, type Member, World } from "../test/compat/kubernetes/world.ts";
+import { mustExec } from "../test/framework/exec.ts";
+import { eventually } from "../test/framework/report.ts";
+import { type Column, compare, describeSettings } from "./comparison.ts";
+import { type Context, extraFlagsOf, mebibytes, orderForRound, type Subject, sleep } from "./context.ts";
+import { shapes } from "./deployment.ts";
+
+const columns = [
+  { field: "cpuMs", title: "server CPU", unit: "ms", meanGoal: { ratioMax: 0.6 } },
+  { field: "latencyMs", title: "mean latency", unit: "ms", digits: 1, meanGoal: { ratioMax: 0.8 } },
+  { field: "writtenMB", title: "written", unit: "MB", digits: 1 },
+  { field: "anonymousMiB", title: "anonymous memory", unit: "MiB", meanGoal: { ratioMax: 0.8 } },
+] as const satisfies readonly Column<string>[];
+
+type Cost = Record<(typeof columns)[number]["field"], number>;
+type CostByPhase = Record<string, Cost>;
+
+const podsPerDeployment = 50;
+const renewalsPerSecond = 2;
+const deploymentsPath = "/apis/apps/v1/namespaces/default/deployments";
+const leasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+const polling = { timeoutMs: 300_000, intervalMs: 500 };
+/** With the defaults, the phases would mostly wait for the rate limiter, or for the killed manager's lease to expire. */
+const controllerFlags = ["--kube-api-qps=200", "--kube-api-burst=200", "--leader-elect=false"];
+
+const sizeOf = ({ scale, applications }: Context) => ({
+  deployments: Math.ceil(30 * scale),
+  annotationBytes: Math.ceil(3_000 * applications.valueScale),
+  nodes: Math.ceil(20 * scale),
+  steadySeconds: Math.ceil(60 * scale),
+});
+type Size = ReturnType<typeof sizeOf>;
+
+export async function kubernetes(context: Context): Promise<void> {
+  if (context.applications.peerLatencyMs > 0) throw new Error("--peer-latency is not supported");
+  const binaries = await kubeBinaries(context.kubernetesDir);
+  const version = (await mustExec(binaries.apiserver, ["--version"])).stdout.trim();
+  // Each phase needs the state that the previous one leaves, so they are all measured before they are compared.
+  const runs = new Map(context.subjects.map((subject) => [subject, [] as CostByPhase[]]));
+  for (let round = 0; round < context.rounds; round++) {
+    for (const subject of orderForRound(context, round)) {
+      console.error(`kubernetes, round ${round + 1}: ${subject.name}`);
+      const dir = join(context.dir, `kubernetes-${subject.name}`);
+      const plane = new MeasuredControlPlane(
+        await World.create(dir, subject.binary, binaries),
+        extraFlagsOf(context, subject),
+      );
+      runs.get(subject)!.push(await measurePhases(plane, sizeOf(context)).finally(() => plane.kill()));
+      rmSync(dir, { recursive: true });
+    }
+  }
+  const comparison = {
+    title: `Kubernetes control plane: ${shapes.cluster.title}`,
+    settings: describeSettings(context, [version, `Rounds: ${context.rounds}`]),
+    workloads: ["boot", "rollout", "steady", "reboot", "teardown"],
+    columns,
+    measure: async (subject: Subject, phase: string, round: number) => runs.get(subject)![round]![phase]!,
+  };
+  await compare(context, [comparison]);
+}
+
+async function measurePhases(plane: MeasuredControlPlane, size: Size): Promise<CostByPhase> {
+  const pods = size.deployments * podsPerDeployment;
+  const boot = await plane.costOf(() => plane.start());
+  const rollout = await plane.costOf(async () => {
+    for (let index = 0; index < size.deployments; index++)
+      await plane.client.create(deploymentsPath, deployment(`service-${index}`, size.annotationBytes));
+    await untilPodCount(plane.client, pods);
+  });
+  const steady = await plane.costOf(() => simulateKubelets(plane.client, size));
+  await plane.kill();
+  const reboot = await plane.costOf(async () => {
+    await plane.start();
+    await untilPodCount(plane.client, pods);
+  });
+  const teardown = await plane.costOf(async () => {
+    await plane.client.delete(deploymentsPath);
+    await untilPodCount(plane.client, 0);
+  });
+  return { boot, rollout, steady, reboot, teardown };
+}
+
+function deployment(name: string, annotationBytes: number): unknown {
+  // Hexadecimal digits compress to about half, like the values of the other workloads.
+  const padding = createHash("shake128", { outputLength: annotationBytes >> 1 })
+    .update(name)
+    .digest("hex");
+  const template = {
+    metadata: { labels: { name }, annotations: { padding } },
+    spec: { containers: [{ name: "main", image: "registry.example/main:1" }] },
+  };
+  return {
+    metadata: { name },
+    spec: { replicas: podsPerDeployment, selector: { matchLabels: { name } }, template },
+  };
+}
+
+function untilPodCount(client: KubeClient, count: number): Promise<void> {
+  const hasCount = async () => {
+    const { items, metadata } = await client.list("/api/v1/pods?limit=1");
+    return items.length + (metadata.remainingItemCount ?? 0) === count;
+  };
+  return eventually(`${count} Pods exist`, hasCount, polling);
+}
+
+/** Sends the nodes' heartbeats in turn, and one readiness probe per second. */
+async function simulateKubelets(client: KubeClient, { nodes, steadySeconds }: Size): Promise<void> {
+  const startedMs = performance.now();
+  for (let count = 1; count <= steadySeconds * renewalsPerSecond; count++) {
+    const name = `node-${count % nodes}`;
+    const lease = { metadata: { name }, spec: { renewTime: new Date().toISOString().replace("Z", "000Z") } };
+    await (count <= nodes ? client.create(leasesPath, lease) : client.patch(`${leasesPath}/${name}`, lease));
+    if (count % renewalsPerSecond === 0) await client.text("/readyz");
+    await sleep(Math.max(0, startedMs + (1000 * count) / renewalsPerSecond - performance.now()));
+  }
+}
+
+/** The members, one API server and one controller manager. */
+class MeasuredControlPlane {
+  readonly #world: World;
+  readonly #flags: readonly string[];
+  #members: readonly Member[] = [];
+  #api: ApiServer | undefined;
+  #controllers: Daemon | undefined;
+
+  constructor(world: World, memberFlags: readonly string[]) {
+    this.#world = world;
+    this.#flags = memberFlags;
+  }
+
+  get client(): KubeClient {
+    return this.#api!.client;
+  }
+
+  /** Starts all processes. After `kill`, the members keep their data. */
+  async start(): Promise<void> {
+    const [world, members] = [this.#world, this.#members];
+    // `restart` waits for a line that the previous process has also logged.
+    for (const { server } of members) rmSync(server.logFile);
+    if (members.length === 0) this.#members = await world.startStore(shapes.cluster.members, this.#flags);
+    else await Promise.all(members.map((member) => world.restart(member, members, this.#flags)));
+    this.#api = await world.startApi(this.#members);
+    this.#controllers = await startControllers(world, this.#api, controllerFlags);
+    const hasAccount = async () =>
+      (await this.client.list("/api/v1/namespaces/default/serviceaccounts")).items.length > 0;
+    await eventually("the default service account exists", hasAccount, polling);
+  }
+
+  async kill(): Promise<void> {
+    this.#api?.client.close();
+    await Promise.all([
+      ...this.#members.map(({ server }) => server.kill()),
+      this.#api?.process.stop(0),
+      this.#controllers?.stop(0),
+    ]);
+    this.#api = undefined;
+  }
+
+  async costOf(phase: () => Promise<void>): Promise<Cost> {
+    const before = this.#api && (await this.#counters());
+    await phase();
+    const after = await this.#counters();
+    const increase = (name: keyof typeof after) => after[name] - (before?.[name] ?? 0);
+    return {
+      cpuMs: 1000 * increase("cpuSeconds"),
+      latencyMs: (1000 * increase("requestSeconds")) / increase("requests"),
+      writtenMB: increase("writtenBytes") / 1e6,
+      anonymousMiB: mebibytes(Math.max(...this.#members.map(({ server }) => server.anonymousBytes()))),
+    };
+  }
+
+  async #counters() {
+    const metrics = await this.client.text("/metrics");
+    return {
+      cpuSeconds: this.#members.reduce((sum, { server }) => sum + server.cpuSeconds(), 0),
+      writtenBytes: this.#members.reduce((sum, { server }) => sum + server.writtenBytes(), 0),
+      requestSeconds: metric(metrics, "etcd_request_duration_seconds_sum"),
+      requests: metric(metrics, "etcd_request_duration_seconds_count"),
+    };
+  }
+}
