@@ -12,8 +12,57 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  # Bun cannot cross-compile machine code, and its compiler is experimental, so each platform builds and tests its own binary.
+  native:
+    name: ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # scripts/release/native.ts lists the same targets, and verifies their files.
+        include:
+          - target: linux-amd64
+            runner: ubuntu-24.04
+          - target: linux-arm64
+            runner: ubuntu-24.04-arm
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
+        with:
+          go-version: stable
+          cache: false
+      - run: sudo apt-get update && sudo apt-get install --yes fuse3
+      - name: Build and record the binary
+        run: |
+          npm run compile -- --aot --outfile dist/native/etcd --metafile dist/native/meta.json
+          ln dist/native/etcd dist/etclite
+          cd dist/native
+          { ./etcd --version; sha256sum etcd meta.json; } >build.txt
+      - run: npm run suite -- compiled
+      - run: npm run suite -- conformance --etcd-suite
+      - run: npm run suite -- differential --minutes 5
+      - run: npm run suite -- crash
+      - run: npm run suite -- faults --minutes 5
+      - name: Run the power suite, which would skip its checks without FUSE
+        shell: bash # sets pipefail
+        run: |
+          sudo --preserve-env env "PATH=$PATH" npm run suite -- power | tee power.log
+          if grep '^SKIP' power.log; then exit 1; fi
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: ${{ matrix.target }}
+          path: dist/native
+          if-no-files-found: error
+
   release:
-    needs: ci
+    needs: [ci, native]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     environment: release
@@ -38,6 +87,10 @@ jobs:
           node scripts/ensure.mjs
           sudo apt-get update
           sudo apt-get install --yes debootstrap debian-archive-keyring umoci skopeo docker-registry
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          pattern: linux-*
+          path: dist/native
       - name: Build twice, compare and sign
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
@@ -46,7 +99,7 @@ jobs:
           trap 'rm -f "$ETCLITE_SIGNING_KEY"' EXIT
           (umask 077 && printf '%s\n' "${SIGNING_KEY:?set the SIGNING_KEY secret}" >"$ETCLITE_SIGNING_KEY")
           unset SIGNING_KEY
-          npm run release -- --check
+          npm run release -- --native dist/native --check
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- deb
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- image
       - name: Create a draft release

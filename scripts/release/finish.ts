@@ -5,6 +5,7 @@ import { notesName, releaseNotes } from "./notes.ts";
 import { root } from "./paths.ts";
 import { type SigningKey, signSums, writeSigners } from "./sign.ts";
 import { writeSums } from "./sums.ts";
+import type { Archive } from "./targets.ts";
 
 const text = (path: string): string => readFileSync(join(root, path), "utf8");
 
@@ -12,12 +13,13 @@ const text = (path: string): string => readFileSync(join(root, path), "utf8");
  * Builds the release notes from the current documentation.
  * @throws Error if the documentation does not cover `version`.
  */
-export const notesOf = (version: string, key: SigningKey | undefined): string =>
+export const notesOf = (version: string, key: SigningKey | undefined, archives: readonly Archive[]): string =>
   releaseNotes({
     version,
     changelog: text("CHANGELOG.md"),
     upgrading: text("docs/operations/upgrading.md"),
     key,
+    archives,
   });
 
 /** Must be called after all other files are in `dir`. */

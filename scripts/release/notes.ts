@@ -4,6 +4,7 @@
  */
 import { namespace, type SigningKey, signer, signersName } from "./sign.ts";
 import { sumsName } from "./sums.ts";
+import type { Archive } from "./targets.ts";
 
 export const notesName = "RELEASE-NOTES.md";
 
@@ -15,10 +16,11 @@ export interface NotesSources {
   readonly upgrading: string;
   /** Undefined if the release is not signed. */
   readonly key: SigningKey | undefined;
+  readonly archives: readonly Archive[];
 }
 
 /** @throws Error if either document does not cover the version. */
-export function releaseNotes({ version, changelog, upgrading, key }: NotesSources): string {
+export function releaseNotes({ version, changelog, upgrading, key, archives }: NotesSources): string {
   const [fromEtclite, fromEtcd, back] = upgradeRow(upgrading, version);
   return `# etclite ${version}
 
@@ -29,6 +31,14 @@ ${key ? signed(key) : unsigned}
 
 Unpack an archive (\`tar -xzf FILE\`) and add its directory to the start of your \`PATH\`; or \`apt install ./FILE.deb\`, or
 \`docker load -i FILE\`. \`docs/operations/installation.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
+
+| Archive | Build |
+| --- | --- |
+${archives.map(({ name, isAot }) => `| \`${name}\` | ${isAot ? "AOT" : "JIT"} |`).join("\n")}
+
+An AOT build is compiled to machine code ahead of time. It needs less CPU time, but its compiler is experimental; see \`SECURITY.md\`. A JIT
+build compiles the same code at run time. Debian packages and container images contain the binary of the \`linux-amd64\` or \`linux-arm64\`
+archive. \`etclite --version\` reports the build.
 
 ## Upgrading
 

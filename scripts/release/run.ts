@@ -3,6 +3,9 @@
  * default. Each has the layout of etcd's archives, a directory with etcd, etcdctl and etcdutl, which here are
  * three names for one binary. `--check` builds everything twice and compares the results.
  *
+ * The host's platform gets machine code if that is the default of `npm run compile`. With `--native DIR`, the platforms that have
+ * a native builder get the binaries in DIR instead, which `--check` does not rebuild. Every platform gets the JIT build.
+ *
  * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
  * signed if ETCLITE_SIGNING_KEY is set.
  *
@@ -22,29 +25,37 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
+import { aotTargets, hostTarget } from "../executable.ts";
 import { writeTarGz, writeZip } from "./archive.ts";
 import { bun, bundledPackages, type Component } from "./components.ts";
 import { billOfMaterials, licences } from "./documents.ts";
 import { finishRelease, notesOf } from "./finish.ts";
+import { nativeBuild, nativeTargets } from "./native.ts";
 import { buildPackages } from "./packages.ts";
 import { releaseDir, root } from "./paths.ts";
 import { keyVariable, signingKey } from "./sign.ts";
 import { sha256 } from "./sums.ts";
-import { chosenTargets, type Target } from "./targets.ts";
+import { type Archive, archivesOf, chosenTargets, type Target } from "./targets.ts";
 import { currentVersion, hasUncommittedChanges } from "./version.ts";
 
 const { values } = parseArgs({
   options: {
     target: { type: "string", multiple: true, default: [] },
+    native: { type: "string" },
     check: { type: "boolean", default: false },
     unproved: { type: "boolean", default: false },
   },
 });
 
 const version = currentVersion();
+const hasAot = (target: Target): boolean =>
+  values.native === undefined
+    ? target.bun === hostTarget && aotTargets.includes(hostTarget)
+    : nativeTargets.includes(target.name);
+const archives = chosenTargets(values.target).flatMap((target) => archivesOf(target, hasAot(target)));
 // Do this first, so that a bad key or missing notes fail before the long compilation.
 const key = signingKey(process.env);
-const notes = notesOf(version.name, key);
+const notes = notesOf(version.name, key, archives);
 requireProof();
 /** All of docs/ and deploy/ is included so that the README's links work. */
 const documents = [
@@ -81,15 +92,24 @@ function filesOf(dir: string): string[] {
   return stdout.split("\0").filter((path) => path !== "");
 }
 
-function compile(target: Target, outfile: string): Component[] {
+/** Writes the archive's binary, and returns the packages that are bundled into it. */
+function writeBinary({ target, isAot }: Archive, outfile: string): Component[] {
+  if (isAot && values.native !== undefined) {
+    const { binary, metafile } = nativeBuild(values.native, target.name, version.commit);
+    copyFileSync(binary, outfile);
+    // Workflow artifacts lose their file modes.
+    chmodSync(outfile, 0o755);
+    return bundledPackages(metafile);
+  }
+  const build = isAot ? "--aot" : "--no-aot";
   const metafile = `${outfile}.meta.json`;
   const { status } = spawnSync(
     process.execPath,
-    ["compile.ts", "--target", target.bun, "--outfile", outfile, "--metafile", metafile],
+    ["compile.ts", build, "--target", target.bun, "--outfile", outfile, "--metafile", metafile],
     { cwd: root, stdio: ["ignore", "ignore", "inherit"] },
   );
   if (status !== 0) throw new Error(`${target.name}: the compiler exited with status ${status}`);
-  const components = [bun(), ...bundledPackages(metafile)];
+  const components = bundledPackages(metafile);
   rmSync(metafile);
   return components;
 }
@@ -120,12 +140,13 @@ function createAliases(target: Target, dir: string): void {
   }
 }
 
-async function buildArchive(target: Target, into: string): Promise<Artifact> {
-  const name = `etclite-v${version.name}-${target.name}`;
+async function buildArchive(archive: Archive, into: string): Promise<Artifact> {
+  const { target } = archive;
+  const name = `etclite-v${version.name}-${archive.name}`;
   const dir = join(into, name);
   mkdirSync(dir, { recursive: true });
   const binary = join(dir, target.isWindows ? "etcd.exe" : "etcd");
-  const components = compile(target, binary);
+  const components = [bun(), ...writeBinary(archive, binary)];
   createAliases(target, dir);
   for (const path of documents) {
     mkdirSync(dirname(join(dir, path)), { recursive: true });
@@ -136,7 +157,7 @@ async function buildArchive(target: Target, into: string): Promise<Artifact> {
   if (target.name.startsWith("darwin"))
     cpSync(join(root, "deploy/launchd/io.etclite.server.plist"), join(dir, "io.etclite.server.plist"));
   writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), licences(components));
-  writeFileSync(join(dir, "sbom.cdx.json"), billOfMaterials(version, target.name, components));
+  writeFileSync(join(dir, "sbom.cdx.json"), billOfMaterials(version, archive.name, components));
   const file = `${name}.${target.archive}`;
   if (target.archive === "zip") writeZip(join(into, file), into, name, version.date);
   else await writeTarGz(join(into, file), into, name, version.date);
@@ -154,7 +175,7 @@ async function buildAll(into: string): Promise<Artifact[]> {
   rmSync(into, { recursive: true, force: true });
   mkdirSync(into, { recursive: true });
   const artifacts: Artifact[] = [];
-  for (const target of chosenTargets(values.target)) artifacts.push(await buildArchive(target, into));
+  for (const archive of archives) artifacts.push(await buildArchive(archive, into));
   for (const file of await buildPackages(into, version)) artifacts.push(measured(into, file));
   return artifacts;
 }

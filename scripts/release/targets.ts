@@ -40,3 +40,16 @@ export function chosenTargets(names: readonly string[]): readonly Target[] {
     return found;
   });
 }
+
+export interface Archive {
+  readonly target: Target;
+  /** The part of the file name between the version and the extension. */
+  readonly name: string;
+  readonly isAot: boolean;
+}
+
+/** Returns a platform's archives. The first is its default, from which the Debian package and the image are made. */
+export const archivesOf = (target: Target, hasAot: boolean): Archive[] => [
+  { target, name: target.name, isAot: hasAot },
+  ...(hasAot ? [{ target, name: `${target.name}-jit`, isAot: false }] : []),
+];

@@ -20,9 +20,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { unzipSync } from "fflate";
 import { extract } from "tar";
-import { engineOptions } from "../../src/lib/runtime/engine-options.ts";
 import { releaseDir, root } from "./paths.ts";
-import { type Target, targets } from "./targets.ts";
+import { archivesOf, type Target, targets } from "./targets.ts";
 
 /** The command prefix for running the binary, or the reason why it cannot run on this host. */
 type Runner = readonly string[] | string;
@@ -30,12 +29,10 @@ type Runner = readonly string[] | string;
 const has = (command: string): boolean => spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
 const arm64Root = "/usr/aarch64-linux-gnu";
 
-/** Without these variables the server executes itself again, and continues outside the emulator. */
-const qemuEnv = Object.entries(engineOptions).flatMap(([name, value]) => ["-E", `${name}=${value}`]);
 /** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
-const oldX64 = ["qemu-x86_64-static", "-cpu", "Nehalem", ...qemuEnv];
+const oldX64 = ["qemu-x86_64-static", "-cpu", "Nehalem"];
 /** The CPU of a Raspberry Pi 3. */
-const smallArm64 = ["qemu-aarch64-static", "-cpu", "cortex-a53", "-L", arm64Root, ...qemuEnv];
+const smallArm64 = ["qemu-aarch64-static", "-cpu", "cortex-a53", "-L", arm64Root];
 
 function runners(target: Target): readonly Runner[] {
   if (target.name !== "linux-amd64") return [runner(target)];
@@ -124,9 +121,12 @@ async function run(target: Target, archive: string, prefix: Runner, report: (wha
 const archives = existsSync(releaseDir) ? readdirSync(releaseDir) : [];
 let passed = 0;
 let failed = 0;
-for (const target of targets) {
-  const archive = archives.find((name) => name.endsWith(`-${target.name}.${target.archive}`));
-  const report = (what: string) => console.log(`${target.name.padEnd(22)}${what}`);
+const fileOf = (target: Target, name: string) =>
+  archives.find((file) => file.endsWith(`-${name}.${target.archive}`));
+const hasAot = (target: Target) => fileOf(target, `${target.name}-jit`) !== undefined;
+for (const { target, name } of targets.flatMap((target) => archivesOf(target, hasAot(target)))) {
+  const archive = fileOf(target, name);
+  const report = (what: string) => console.log(`${name.padEnd(22)}${what}`);
   if (archive === undefined) report("not built: run npm run release");
   else for (const prefix of runners(target)) await run(target, archive, prefix, report);
 }

@@ -19,7 +19,7 @@ function release(name: string, key: SigningKey | undefined): string {
   mkdirSync(join(dir, "image"), { recursive: true });
   writeFileSync(join(dir, "one.tar.gz"), "one");
   writeFileSync(join(dir, "image", "two"), "two");
-  finishRelease(dir, notesOf(version, key), key);
+  finishRelease(dir, notesOf(version, key, []), key);
   return dir;
 }
 

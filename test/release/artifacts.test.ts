@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import packageJson from "../../package.json" with { type: "json" };
+import { notesOf } from "../../scripts/release/finish.ts";
+import { nativeBuild } from "../../scripts/release/native.ts";
+import { sha256 } from "../../scripts/release/sums.ts";
+import { archivesOf, chosenTargets } from "../../scripts/release/targets.ts";
+
+const version = "Git SHA: 123456789\nGo OS/Arch: linux/arm64\netclite Build: aot\n";
+
+/** Passes a builder's files to the release of commit 123456789abc. The file `replaced` changes after it was recorded. */
+function accept(versionOutput: string, replaced?: string): void {
+  const dir = mkdtempSync(join(tmpdir(), "etclite-native-"));
+  const path = (name: string) => join(dir, "linux-arm64", name);
+  try {
+    mkdirSync(path(""));
+    const names = ["etcd", "meta.json"];
+    for (const name of names) writeFileSync(path(name), name);
+    const sums = names.map((name) => `${sha256(path(name))}  ${name}\n`);
+    writeFileSync(path("build.txt"), versionOutput + sums.join(""));
+    if (replaced !== undefined) writeFileSync(path(replaced), "other");
+    assert.equal(nativeBuild(dir, "linux-arm64", "123456789abc").binary, path("etcd"));
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
+}
+
+describe("a release", () => {
+  it("accepts only the AOT build of its commit and platform from a builder", () => {
+    accept(version);
+    assert.throws(() => accept(version.replace("123", "321")), /built from 321456789/);
+    assert.throws(() => accept(version.replace("123456789", "")), /an unknown commit/);
+    assert.throws(() => accept(version.replace("arm64", "amd64")), /lacks "Go OS/);
+    assert.throws(() => accept(version.replace("aot", "jit")), /lacks "etclite Build/);
+  });
+
+  it("rejects a file that differs from the tested one", () => {
+    assert.throws(() => accept(version, "etcd"), /lacks "\w+ {2}etcd"/);
+    assert.throws(() => accept(version, "meta.json"), /lacks "\w+ {2}meta.json"/);
+  });
+
+  it("has a JIT archive beside each AOT archive, and lists both in its notes", () => {
+    const targets = chosenTargets(["linux-amd64", "darwin-arm64"]);
+    const archives = targets.flatMap((target) => archivesOf(target, target.name === "linux-amd64"));
+    assert.deepEqual(notesOf(packageJson.version, undefined, archives).match(/^\| `.*(?:AOT|JIT) \|$/gm), [
+      "| `linux-amd64` | AOT |",
+      "| `linux-amd64-jit` | JIT |",
+      "| `darwin-arm64` | JIT |",
+    ]);
+  });
+});
