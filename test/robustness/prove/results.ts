@@ -35,6 +35,7 @@ export const productPaths = [
   "compile.ts",
   "scripts/api-types.ts",
   "scripts/console.ts",
+  "scripts/executable.ts",
   "scripts/release/paths.ts",
   "tsconfig.json",
   "package-lock.json",
