@@ -6,6 +6,16 @@
 const joyent = "Joyent, Inc. and other Node contributors";
 const halliday = "James Halliday";
 
+/**
+ * The version of `bun-types` whose notice stands in for a Bun that was published without that package. Add an entry only after
+ * adding what is new in Bun's LICENSE.md and in `process.versions` to `bunLibraries`.
+ */
+export const substituteNotices: Readonly<Record<string, string>> = {
+  // Compared with LICENSE.md at oven-sh/bun@00a632f9, which covers the features of 1.5 but is not the release's commit. The
+  // sources of Bun's linter, formatter and embedded type declarations are not listed, because `--trim` removes those tools.
+  "1.5.0": "1.4.5",
+};
+
 export const bunLibraries: Readonly<Record<string, readonly [licences: string, copyright: string]>> = {
   JavaScriptCore: [
     "LGPL-2.0-or-later BSD-2-Clause",
@@ -51,6 +61,14 @@ export const bunLibraries: Readonly<Record<string, readonly [licences: string, c
   sqlite: ["blessing", "disclaimed by the authors"],
   "Tigerbeetle's IO code": ["Apache-2.0", "the TigerBeetle authors"],
   llhttp: ["MIT", "2018 Fedor Indutny"],
+  stb_image: ["MIT", "2017 Sean Barrett"],
+  uucode: ["MIT", "Jacob Sandlund"],
+  "libc++abi": ["Apache-2.0", "the LLVM Project contributors"],
+  "typescript-go": ["Apache-2.0", "Microsoft Corporation"],
+  "diff-match-patch and fast-diff": [
+    "Apache-2.0",
+    "2018 The diff-match-patch Authors; the fast-diff authors",
+  ],
   esbuild: ["MIT", "2020 Evan Wallace"],
   "Lightning CSS and Servo": ["MPL-2.0", "their contributors"],
   acorn: ["MIT", "2012-2022 various contributors"],
