@@ -101,9 +101,12 @@ async function checkTarget(
     if (version.status !== 0)
       return `--version: ${(version.stderr || `status ${version.status}`).trim().split("\n").at(-1)}`;
     const checks = ["test/release/compiled/run.ts", "--server", start];
-    if (prefix.length > 0) checks.push("--emulated");
-    const { status, stdout } = spawnSync(process.execPath, checks, { cwd: root, encoding: "utf8", env });
-    return status === 0 ? undefined : stdout.trim().split("\n").slice(-8).join("\n");
+    const { status, stdout, stderr } = spawnSync(process.execPath, checks, {
+      cwd: root,
+      encoding: "utf8",
+      env,
+    });
+    return status === 0 ? undefined : (stdout + stderr).trim().split("\n").slice(-8).join("\n");
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
