@@ -2,6 +2,7 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { concatBytes } from "../lib/bytes.ts";
 import { messageOf } from "../lib/caught.ts";
+import { compileBriefly } from "../lib/runtime/jit.ts";
 import { EntriesFileError } from "./entries-file.ts";
 import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";
@@ -139,6 +140,7 @@ async function* inSlices(...contents: readonly BackupContent[]): Chunks {
     for await (const chunk of content) {
       for (let at = 0; at < chunk.length; at += bytesPerIteration) {
         const slice = chunk.subarray(at, at + bytesPerIteration);
+        compileBriefly();
         yield slice;
         bytes += slice.length;
         if (bytes < bytesPerIteration) continue;

@@ -45,7 +45,7 @@ export interface MemoryBudget {
   readonly connectionResponseBytes: number;
   /** Anonymous memory above which garbage is collected earlier than the runtime would. */
   readonly collectAboveBytes: number;
-  /** Whether there is memory for compiled code, which takes 20 MiB or more under load. */
+  /** Whether there is memory for the code of a JIT compiler, which takes 20 MiB or more under load. */
   readonly mayCompile: boolean;
 }
 

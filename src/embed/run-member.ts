@@ -6,6 +6,7 @@ import { aborted } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { exists } from "../lib/runtime/exists.ts";
+import { disableJit } from "../lib/runtime/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
 import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
@@ -40,10 +41,11 @@ export async function runMember(options: RunOptions): Promise<void> {
   await probePorts(config);
   const lastingMetrics = new Metrics();
   let cause: Error | undefined;
+  const budget = memoryBudgetOf(config);
+  if (!budget.mayCompile) disableJit();
   for (let delayMs = restartMsMin; !signal.aborted; delayMs = Math.min(2 * delayMs, restartMsMax)) {
     const startMs = systemClock.monotonicMs();
-    const pressure =
-      processMemory && collectUnderPressure(memoryBudgetOf(config), processMemory, systemClock);
+    const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
     try {
       return await runReplacingData(options, stopRequested, lastingMetrics).finally(() => pressure?.stop());
     } catch (error) {
