@@ -45,6 +45,8 @@ jobs:
           - suite: faults --witness etcd --minutes 15
           - suite: faults --witness s3 --minutes 15
           - suite: fuzz
+          - suite: fuzz --build aot
+          - suite: fuzz --build hardened
           - suite: growth
           - suite: image
             apt: umoci skopeo docker-registry

@@ -45,6 +45,8 @@ jobs:
           ln dist/native/etcd dist/etclite
           cd dist/native
           { ./etcd --version; sha256sum etcd meta.json; } >build.txt
+      - name: Run the compiler's verifier, and fuzz with its checks
+        run: npm run suite -- fuzz --build hardened --minutes 0.5
       - run: npm run suite -- compiled
       - run: npm run suite -- conformance --etcd-suite
       - run: npm run suite -- differential --minutes 5

@@ -26,18 +26,17 @@ export async function openDriver(): Promise<SqliteDriver> {
         exec: (sql) => {
           db.exec(sql);
         },
-        prepare: <Row>(sql: string) => {
+        prepare: <Row>(sql: string): SqliteStatement<Row> => {
           const statement = db.prepare(sql);
+          if (statement.reader) return statement as unknown as SqliteStatement<Row>;
           // better-sqlite3 throws on `get` and `all` for a statement that returns no data; the other drivers
           // return no rows.
-          if (!statement.reader) {
-            statement.get = (...parameters) => void statement.run(...parameters);
-            statement.all = (...parameters) => {
-              statement.run(...parameters);
-              return [];
-            };
-          }
-          return statement as unknown as SqliteStatement<Row>;
+          const run = statement.run.bind(statement);
+          const all: SqliteStatement<Row>["all"] = (...parameters) => {
+            run(...parameters);
+            return [];
+          };
+          return { run, all, iterate: all, get: (...parameters) => all(...parameters)[0] };
         },
         close: () => db.close(),
       };
