@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import manifest from "../../package.json" with { type: "json" };
 import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
@@ -15,9 +16,15 @@ export interface NpmBinary {
   readonly command?: string;
 }
 
+export const bun: NpmBinary = { name: "bun", version: manifest.devDependencies.bun };
 export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
 export const node: NpmBinary = { name: "node", version: "24.21.0" };
 export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
+
+/** Returns the version that the registry tags as `latest`. */
+export async function latestVersion({ name }: NpmBinary): Promise<string> {
+  return (await mustExec("npm", ["view", name, "version"])).stdout.trim();
+}
 
 /** Returns the path of the executable, installing it if necessary. */
 export async function fetchBinary({ name, version, command = name }: NpmBinary): Promise<string> {

@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
- * Node version. selection.ts lists the files that are left out.
+ * Node version. selection.ts lists the files that are left out. `deno task test` runs this script on Deno.
  */
 import { readdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -9,7 +9,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { exec } from "../../framework/exec.ts";
 import { repository, toolsDir } from "../../framework/paths.ts";
-import { deno, fetchBinary, type NpmBinary, node } from "../../framework/runtimes.ts";
+import { bun, deno, fetchBinary, latestVersion, type NpmBinary, node } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { batchesOf, runsOn } from "./selection.ts";
 
@@ -34,6 +34,12 @@ const fileMsMax = 600_000;
 const concurrency = 2 * availableParallelism();
 
 const runtimes: readonly Runtime[] = [
+  {
+    ...bun,
+    test: ["test", "--timeout=120000", "--only-failures"],
+    failures: /^\S+\.test\.ts:$/m,
+    counts: (output) => countsOf(output, /^ *(\d+) pass$/m, /^ *(\d+) fail$/m),
+  },
   {
     ...deno,
     test: ["test", "-A", "--no-check", "--quiet"],
@@ -63,28 +69,32 @@ const runtimes: readonly Runtime[] = [
       `--import=${new URL("./exit-after-tests.ts", import.meta.url)}`,
     ],
     failures: /^✖ failing tests:/m,
-    counts: (output) => {
-      const count = (word: string) =>
-        Number(new RegExp(`^ℹ ${word} (\\d+)`, "m").exec(output)?.[1] ?? Number.NaN);
-      const passed = count("pass");
-      const failed = count("fail") + count("cancelled");
-      return Number.isNaN(passed + failed) ? undefined : { passed, failed };
-    },
+    counts: (output) => countsOf(output, /^ℹ pass (\d+)/m, /^ℹ fail (\d+)/m, /^ℹ cancelled (\d+)/m),
   },
 ];
+
+/** Each pattern captures one count. Returns undefined if any is missing from `output`. */
+function countsOf(output: string, passes: RegExp, ...failures: RegExp[]): Counts | undefined {
+  const count = (pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+  const passed = count(passes);
+  const failed = failures.reduce((total, pattern) => total + count(pattern), 0);
+  return Number.isNaN(passed + failed) ? undefined : { passed, failed };
+}
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     only: { type: "string" },
     all: { type: "boolean", default: false },
+    latest: { type: "boolean", default: false },
     install: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- runtimes [--only deno|node] [--all] [--install] [part of a file name ...]
+  console.log(`usage: npm run suite -- runtimes [--only bun|deno|node] [--all] [--latest] [--install] [part of a file name ...]
   --all       also run the files that do not depend on the runtime; a file name implies this
+  --latest    use the latest published Bun, Deno and Node instead of the pinned Deno and Node
   --install   install the runtimes and exit`);
   process.exit(0);
 }
@@ -100,9 +110,12 @@ const files = ["test", "src"]
   .filter((name) => name.endsWith(".test.ts"))
   .filter((name) => positionals.length === 0 || positionals.some((part) => name.includes(part)));
 
-const selected = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
+// `npm test` covers the pinned Bun.
+const selected = runtimes.filter(({ name }) =>
+  options.only === undefined ? options.latest || name !== "bun" : options.only === name,
+);
 const runs = await Promise.all(
-  selected.map(async (runtime) => ({ runtime, binary: await fetchBinary(runtime), passed: 0, failed: 0 })),
+  selected.map(async (runtime) => ({ ...(await locate(runtime)), passed: 0, failed: 0 })),
 );
 if (options.install) process.exit(0);
 
@@ -143,6 +156,14 @@ for (const { runtime, passed, failed } of runs) {
 const sum = (count: keyof Counts): number => runs.reduce((total, run) => total + run[count], 0);
 console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
 process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
+
+/** Chooses the version of a runtime and installs it. The Bun or Deno that runs this script needs no installation, and so no npm. */
+async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: string }> {
+  const running = pinned.name === "node" ? undefined : process.versions[pinned.name];
+  const version = options.latest ? await latestVersion(pinned) : (running ?? pinned.version);
+  const runtime = { ...pinned, version };
+  return { runtime, binary: version === running ? process.execPath : await fetchBinary(runtime) };
+}
 
 function nameOf(batch: readonly string[]): string {
   return batch.length === 1 ? batch[0]! : `${batch[0]} to ${batch.at(-1)}`;

@@ -1,4 +1,4 @@
-/** Selects the test files that Deno and Node run. `npm test` runs all files on Bun. Each pattern is a path prefix. */
+/** Selects the test files of the suite. `npm test` runs all files on the pinned Bun. Each pattern is a path prefix. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
@@ -58,7 +58,7 @@ export function runsOn(runtime: string, file: string): boolean {
   if (isIn(everywhere)) return true;
   if (isIn(bunOnly)) return false;
   // Deno loads modules faster than Node.
-  return runtime === "deno" || !isIn(engineOnly);
+  return runtime !== "node" || !isIn(engineOnly);
 }
 
 const batchFilesMax = 12;
