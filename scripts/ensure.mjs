@@ -1,35 +1,58 @@
-// Prepares a clone: installs the dependencies if node_modules is missing or older than package-lock.json, and writes the
-// generated files that Git ignores. The npm scripts run this first, so it is plain JavaScript for Node 20: Bun is one of
-// the dependencies.
+// Prepares a clone: installs the dependencies that package-lock.json pins, unless node_modules is current, and writes the
+// generated files that Git ignores. Any arguments are then passed to the pinned Bun, because `bun` in a script of
+// package.json can be the user's own version.
+//
+// The scripts run this first, so it is plain JavaScript for Node 20, Bun and Deno. Without Node, `bun run` stands in for `node`.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, rmSync, statSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const installed = join(root, "node_modules", ".package-lock.json");
+const modules = join(root, "node_modules");
 const lockFile = join(root, "package-lock.json");
+const npmMarker = join(modules, ".package-lock.json");
+const bunMarker = join(modules, ".installed-by-bun");
 
-/** Runs npm and resolves to its exit code. `output` is "ignore" or a file descriptor. */
-async function npm(args, output) {
-  const child = spawn("npm", [...args, "--no-audit", "--no-fund", "--loglevel=error"], {
+/** Runs a package manager and resolves to its exit code. `output` is "ignore" or a file descriptor. */
+async function run(command, args, output) {
+  const child = spawn(command, args, {
     cwd: root,
     stdio: ["ignore", output, output],
-    shell: process.platform === "win32",
+    shell: command === "npm" && process.platform === "win32",
   });
   const [code] = await once(child, "exit");
   return code ?? 1;
 }
 
-if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).mtimeMs) {
+async function installWithNpm() {
+  const flags = ["--no-audit", "--no-fund", "--loglevel=error"];
+  // `npm ci` rejects a lock file that lacks the optional packages of other platforms, and npm omits those that were
+  // unavailable when the file was written. `npm install --no-save` still uses every version that the file pins.
+  if ((await run("npm", ["ci", ...flags], "ignore")) === 0) return 0;
+  return run("npm", ["install", "--no-save", ...flags], 2);
+}
+
+/** Downloads and runs the pinned Bun, which installs the same tree as npm. Deno rejects the lock file's aliases. */
+async function installWithBun() {
+  const { version } = JSON.parse(readFileSync(lockFile, "utf8")).packages["node_modules/bun"];
+  const flags = process.versions.deno ? ["--quiet", "--yes", "-A", "--allow-scripts=npm:bun"] : [];
+  const code = await run(process.execPath, ["x", ...flags, `bun@${version}`, "install", "--no-summary"], 2);
+  if (code === 0) writeFileSync(bunMarker, "");
+  return code;
+}
+
+// `deno install` leaves unpinned versions, and a Bun package without its executable.
+if (existsSync(join(modules, ".deno"))) rmSync(modules, { recursive: true });
+
+const isCurrent = (marker) => existsSync(marker) && statSync(marker).mtimeMs >= statSync(lockFile).mtimeMs;
+if (![npmMarker, bunMarker].some(isCurrent)) {
   // Progress goes to stderr, because stdout belongs to the script that runs next.
   const startedMs = Date.now();
   process.stderr.write("Installing dependencies, including Bun, into node_modules ");
   const progress = setInterval(() => process.stderr.write("."), 1000);
-  // `npm ci` rejects a lock file that lacks the optional packages of other platforms, and npm omits those that were
-  // unavailable when the file was written. `npm install --no-save` still uses every version that the file pins.
-  const code = (await npm(["ci"], "ignore")) === 0 ? 0 : await npm(["install", "--no-save"], 2);
+  const code = await (process.versions.bun || process.versions.deno ? installWithBun() : installWithNpm());
   clearInterval(progress);
   console.error(code === 0 ? ` done in ${Math.round((Date.now() - startedMs) / 1000)} s` : " failed");
   if (code !== 0) process.exit(code);
@@ -38,9 +61,13 @@ if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).m
 // Git leaves ignored files behind when their directory moves, and these would fail lint and test/tidy.
 for (const name of ["console-assets.ts", "plain.ts"]) rmSync(join(root, "src", "gen", name), { force: true });
 
-const bun = join(root, "node_modules", "bun", "bin", "bun.exe"); // the same name on every platform
-for (const script of ["api-types.ts", "console.ts"]) {
-  const { error, status } = spawnSync(bun, [join(root, "scripts", script)], { stdio: ["ignore", 2, 2] });
+/** Runs the pinned Bun, and exits if it fails. */
+function bun(args, stdio) {
+  const binary = join(modules, "bun", "bin", "bun.exe"); // the same name on every platform
+  const { error, status } = spawnSync(binary, args, { stdio });
   if (error) throw error;
   if (status !== 0) process.exit(status ?? 1);
 }
+
+for (const script of ["api-types.ts", "console.ts"]) bun([join(root, "scripts", script)], ["ignore", 2, 2]);
+if (process.argv.length > 2) bun(process.argv.slice(2), "inherit");
