@@ -25,6 +25,7 @@ jobs:
             apt: postgresql
           - suite: clients
             micromamba: true
+          - suite: clone
           - suite: conformance
           - suite: conformance --etcd-suite
           - suite: conformance --etcd-suite --shared-log
@@ -65,6 +66,7 @@ jobs:
             apt: fuse3
           - suite: readme
             apt: postgresql
+          - suite: runtimes --latest
           - suite: self-healing
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10

@@ -5,11 +5,12 @@
  * host; guides.ts lists the further substitutions for guides that span several hosts.
  */
 import assert from "node:assert/strict";
-import { copyFileSync, existsSync, mkdirSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
+import { copyRepository } from "../../../framework/copy-repository.ts";
 import { CodeBlocks, sessionOf } from "../../../framework/document-session.ts";
-import { exec, mustExec } from "../../../framework/exec.ts";
+import { exec } from "../../../framework/exec.ts";
 import { httpGet } from "../../../framework/http.ts";
 import { repository } from "../../../framework/paths.ts";
 import { freePortNames, type PortNames, withPorts } from "../../../framework/port-names.ts";
@@ -108,17 +109,6 @@ function scriptOf({ path, script: build }: Document, ports: PortNames): string {
 }`;
   const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
   return `${serve}\n${script.replace(/^npm start$/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
-}
-
-/** Copies the tracked and untracked files that git does not ignore, including uncommitted changes. */
-async function copyRepository(target: string): Promise<void> {
-  const flags = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate"];
-  const { stdout } = await mustExec("git", flags, { cwd: repository });
-  for (const path of stdout.split("\0")) {
-    if (path === "" || !existsSync(join(repository, path))) continue; // an uncommitted deletion
-    mkdirSync(dirname(join(target, path)), { recursive: true });
-    copyFileSync(join(repository, path), join(target, path));
-  }
 }
 
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
