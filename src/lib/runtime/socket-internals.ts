@@ -3,7 +3,7 @@
  * on versions that have passed transport/listen/socket-internals.test.ts. On all others, the public interfaces apply.
  *
  * On Bun, sockets are JavaScript streams around a native socket. For every chunk the stream runs its state machine and
- * schedules a tick, which adds about a tenth to the CPU time of a small request.
+ * schedules a tick, which adds up to a tenth to the CPU time of a small request.
  * The stream is needed only to buffer, so chunks bypass it whenever nothing is buffered. That is as fast as `Bun.listen`, and
  * leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation on all runtimes.
  */

@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- memory`: under heavy load with `--memory-limit`, no request fails, and the anonymous memory of every
- * member, sampled from /proc, stays below the limit. Under light load, it stays close to etcd's, also a minute after a burst.
+ * member, sampled from /proc, stays below the limit. Under light load, machine code stays below etcd's, also a minute after a burst.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -69,7 +69,7 @@ async function peakDuring(servers: readonly ServerProcess[], run: () => Promise<
 /** etcd 3.7.5's anonymous memory in MiB: after ten minutes of ten updates per second, and a minute after `burst`. */
 const etcdMiB = { single: [22, 31], cluster: [27, 41] } as const;
 
-async function checkLightLoad(size: number, limitMiB: number, factor: number): Promise<void> {
+async function checkLightLoad(size: number, limitMiB: number): Promise<void> {
   const servers = await startCluster(size, limitMiB);
   const clients = servers.map(({ url }) => new GrpcClient(url));
   const [steadyMiB, afterBurstMiB] = etcdMiB[size === 1 ? "single" : "cluster"];
@@ -79,11 +79,11 @@ async function checkLightLoad(size: number, limitMiB: number, factor: number): P
     console.log(`anonymous memory: ${usedMiB.toFixed(1)} MiB`);
     assert.ok(usedMiB <= boundMiB, `${usedMiB} MiB exceed ${boundMiB} MiB`);
   }
-  const name = `${size} members, ${limitMiB === 0 ? "no limit" : `${limitMiB} MiB`}: at most ${factor} times etcd's memory`;
-  await report.check(`${name} under light load`, () => settlesBelow(factor * steadyMiB), 600_000);
+  const name = `${size} members, ${limitMiB === 0 ? "no limit" : `${limitMiB} MiB`}: at most etcd's memory`;
+  await report.check(`${name} under light load`, () => settlesBelow(steadyMiB), 600_000);
   await report.check(
     `${name} after a burst`,
-    () => burst(clients).then(() => settlesBelow(factor * afterBurstMiB)),
+    () => burst(clients).then(() => settlesBelow(afterBurstMiB)),
     600_000,
   );
   for (const client of clients) client.close();
@@ -113,8 +113,7 @@ async function checkHeavyLoad(size: number, limitMiB: number): Promise<void> {
 }
 
 for (const size of options.members.split(",").map(Number)) {
-  if (options.load.includes("light"))
-    await Promise.all([checkLightLoad(size, 0, 1.5), checkLightLoad(size, 64, 1)]);
+  if (options.load.includes("light")) await Promise.all([checkLightLoad(size, 0), checkLightLoad(size, 64)]);
   if (!options.load.includes("heavy")) continue;
   for (const limitMiB of options.limits.split(",").map(Number)) await checkHeavyLoad(size, limitMiB);
 }
