@@ -129,7 +129,7 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# What a new cluster does if the target has a backup. Default: restore with 'auto', wait for a single member, else
+# What an empty or stale member does beside a backup. Default: restore with 'auto', wait for a single member, else
 # ignore. (etclite only)
 backup-on-empty: 'default'
 

@@ -99,7 +99,7 @@ describe("the catalog", () => {
     for (const later of [[], ["entries 21-22"]]) {
       const backup = new TestBackup();
       const source = backup.timeline({}, "snapshot 10", "entries 11-20", ...later);
-      backup.timeline({ restoredFrom: link(source, 20), log: "b" }, "snapshot 16 @100");
+      backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, "snapshot 16 @100");
       if (later.length === 0) assert.equal(await backup.plan({}), "16");
       else await assert.rejects(backup.plan({}), /separate histories/);
       assert.match(await backup.plan(time(15)), /^10 11-20/);
@@ -109,7 +109,7 @@ describe("the catalog", () => {
   it("does not restore a later cluster for an earlier time because its clock was not set", async () => {
     const backup = new TestBackup();
     const source = backup.timeline({}, "snapshot 10", "entries 11-20");
-    backup.timeline({ restoredFrom: link(source, 20), log: "b" }, `snapshot 21 @${-year}`);
+    backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, `snapshot 21 @${-year}`);
     assert.equal(await backup.plan({}), "21");
     await assert.rejects(backup.plan(time(15)), /separate histories/);
   });
@@ -206,7 +206,7 @@ describe("the catalog", () => {
   it("does not present an earlier history as the latest when the later one has lost its snapshot", async () => {
     const backup = new TestBackup();
     const source = backup.timeline({}, "snapshot 10", "entries 11-20");
-    backup.timeline({ restoredFrom: link(source, 20), log: "b" }, "entries 22-30");
+    backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, "entries 22-30");
     await assert.rejects(backup.plan({}), /has later entries and no snapshot; --to-revision 200 restores/);
     assert.equal(await backup.plan({}, source), "10 11-20");
     assert.equal(await backup.plan(time(15)), "10 11-20");

@@ -1,6 +1,7 @@
 /**
  * The contents of a target: its timelines, grouped into histories by parent links and entries. See DESIGN.md.
  */
+
 import type { RaftIndex } from "../lib/ids.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
@@ -13,6 +14,8 @@ import {
   type ScanOptions,
   scanTimeline,
   type Timeline,
+  type TimelineHead,
+  withoutFiles,
 } from "./timelines.ts";
 
 export interface Catalog {
@@ -27,14 +30,26 @@ export interface Catalog {
   readonly duplicates: ReadonlyMap<Timeline, History>;
 }
 
+export interface CatalogOptions extends ScanOptions {
+  /** Lists only the last timeline with files of each history. The rest appear empty. */
+  readonly endsOnly?: boolean;
+}
+
 /**
  * Lists the whole target. A bad file or an unreadable directory is recorded in its timeline (`infoError`, `listError`).
  * @throws BackupTargetError if the target is unreachable.
  */
-export async function readCatalog(target: BackupTarget, options: ScanOptions = {}): Promise<Catalog> {
+export async function readCatalog(
+  target: BackupTarget,
+  { endsOnly, ...options }: CatalogOptions = {},
+): Promise<Catalog> {
   const timelines = new Map<string, Timeline>();
-  for (const head of (await readHeads(target)).values()) {
-    const timeline = await scanTimeline(target, head, options);
+  const heads = await readHeads(target);
+  const ends = endsOnly ? await scanEnds(target, heads, options) : undefined;
+  for (const head of heads.values()) {
+    const timeline = ends
+      ? (ends.get(head.id) ?? withoutFiles(head))
+      : await scanTimeline(target, head, options);
     const isEmptyDirectory = !(
       head.info ||
       head.infoError ||
@@ -64,6 +79,22 @@ export async function readCatalog(target: BackupTarget, options: ScanOptions = {
     if (!duplicates.has(tip)) histories.push({ ...history, keyError });
   }
   return { timelines, histories: histories.sort((a, b) => (a.tip.id < b.tip.id ? -1 : 1)), duplicates };
+}
+
+async function scanEnds(
+  target: BackupTarget,
+  heads: ReadonlyMap<string, TimelineHead>,
+  options: ScanOptions,
+) {
+  const scanned = new Map<string, Timeline>();
+  for (const tip of [...heads.values()].filter(({ childIndexes }) => childIndexes.size === 0)) {
+    for (const { timeline: head } of ancestry(tip, heads)) {
+      const timeline = scanned.get(head.id) ?? (await scanTimeline(target, head, options));
+      scanned.set(head.id, timeline);
+      if (lastPointOf(timeline) !== undefined) break;
+    }
+  }
+  return scanned;
 }
 
 /**

@@ -2,9 +2,16 @@
  * A member's local record of the last upload that it knows of, in `member/backup-checkpoint`: its own or a peer's. It identifies the
  * member's history when the WAL does not reach back to the end of the backup. Without it the member starts a separate history.
  */
-import { linkFromJson, linkToJson, type TimelineLink } from "./timeline-file.ts";
 
-export const checkpointFileName = "backup-checkpoint";
+import { decodeState, encodeState } from "../lib/state-file.ts";
+import {
+  type Epoch,
+  epochFromJson,
+  epochToJson,
+  linkFromJson,
+  linkToJson,
+  type TimelineLink,
+} from "./timeline-file.ts";
 
 /** How far a chain has been read back, so that a restart or a new leader does not download it again. */
 export interface VerifiedFiles {
@@ -22,29 +29,31 @@ export interface Checkpoint {
   readonly parent?: TimelineLink | undefined;
   /** A peer writes that timeline, so it may have grown since. */
   readonly isFromPeer?: boolean | undefined;
-  /** Set by `utl restore`: the end of the restored history. */
-  readonly restoredFrom?: TimelineLink | undefined;
+  readonly epoch?: Epoch | undefined;
   readonly verified?: VerifiedFiles | undefined;
   /** Only in the text for peers: whether this member encrypts. */
   readonly hasKey?: boolean | undefined;
 }
 
-export const encodeCheckpoint = ({ written, parent, restoredFrom, ...rest }: Checkpoint): string =>
-  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), restoredFrom: linkToJson(restoredFrom), ...rest })}\n`;
+export const encodeCheckpoint = ({ written, parent, epoch, ...rest }: Checkpoint): string =>
+  encodeState({
+    written: linkToJson(written),
+    parent: linkToJson(parent),
+    epoch: epochToJson(epoch),
+    ...rest,
+  });
 
 /** Returns an empty checkpoint if `text` is invalid. */
 export function decodeCheckpoint(text: string): Checkpoint {
-  try {
-    const { written, parent, isFromPeer, restoredFrom, verified, hasKey } = JSON.parse(text);
-    return {
-      written: linkFromJson(written),
-      parent: linkFromJson(parent),
-      isFromPeer: isFromPeer === true,
-      restoredFrom: linkFromJson(restoredFrom),
-      verified: typeof verified?.last === "string" ? verified : undefined,
-      hasKey: hasKey === true || undefined,
-    };
-  } catch {
-    return {};
-  }
+  const fields = decodeState<Record<string, unknown> & Pick<Checkpoint, "verified">>(text);
+  if (fields === undefined) return {};
+  const { written, parent, isFromPeer, verified, hasKey } = fields;
+  return {
+    written: linkFromJson(written),
+    parent: linkFromJson(parent),
+    isFromPeer: isFromPeer === true,
+    epoch: epochFromJson(fields),
+    verified: typeof verified?.last === "string" ? verified : undefined,
+    hasKey: hasKey === true || undefined,
+  };
 }

@@ -1,6 +1,8 @@
 /** A history is a timeline with its ancestors. This file derives its restorable windows and its holes from log positions. */
+
 import type { RecoveryPoint } from "./names.ts";
 import type { LogSource, SnapshotFile } from "./read-files.ts";
+import type { Epoch } from "./timeline-file.ts";
 import { lastPointOf, type Segment, type Timeline } from "./timelines.ts";
 
 export interface LineagePart {
@@ -108,6 +110,16 @@ function holesOf(
   }
   return holes;
 }
+
+export const epochOf = ({ lineage }: History): Epoch | undefined =>
+  lineage.findLast(({ timeline }) => timeline.info?.epoch)?.timeline.info?.epoch;
+
+/** False if the history has grown since: both clusters have then been running. */
+export const isReplacedBy = ({ tip, endIndex }: History, epoch: Epoch | undefined): boolean =>
+  epoch?.replaces.some(({ timeline, index }) => timeline === tip.id && index >= endIndex) === true;
+
+export const withoutReplaced = (histories: readonly History[]): History[] =>
+  histories.filter((history) => !histories.some((other) => isReplacedBy(history, epochOf(other))));
 
 /** The total size of a window's files. */
 export const bytesOf = ({ snapshots, segments }: Window): number =>

@@ -1,7 +1,8 @@
 /** Selects the history, the snapshot and the entries that restore one recovery point. */
+
 import type { Revision } from "../lib/ids.ts";
 import { forkIndexOf } from "./catalog.ts";
-import { describeHole, type History, type Window } from "./histories.ts";
+import { describeHole, type History, type Window, withoutReplaced } from "./histories.ts";
 import type { RecoveryPoint } from "./names.ts";
 import type { SnapshotFile } from "./read-files.ts";
 import { describeWriter } from "./timeline-file.ts";
@@ -46,7 +47,7 @@ export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
 }
 
 function planLatest(histories: readonly History[]): RestorePlan {
-  const history = onlyOne(withoutSuperseded(histories));
+  const history = onlyOne(withoutReplaced(histories));
   const window = history.windows.at(-1)!;
   return planIn(history, window, window.to.index);
 }
@@ -114,7 +115,7 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
     );
   }
   // A history that continued after `atMs` was not replaced by then. Its successor's labels come from a clock that was not set yet.
-  const current = withoutSuperseded(started);
+  const current = withoutReplaced(started);
   const history = onlyOne(
     started.filter((one) => current.includes(one) || one.windows.at(-1)!.to.atMs > atMs),
   );
@@ -128,18 +129,6 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
     throw new NoRecoveryPointError(`the backup ${gap}, so ${timeText({ atMs })} cannot be restored`);
   }
   return planIn(history, window, anchor.index);
-}
-
-/** Drops each history from which another one was restored, unless it has grown since: then both clusters have been running. */
-function withoutSuperseded(histories: readonly History[]): readonly History[] {
-  return histories.filter(
-    (history) =>
-      !histories.some(({ lineage }) => {
-        const source = lineage.findLast(({ timeline }) => timeline.info?.restoredFrom)?.timeline.info
-          ?.restoredFrom;
-        return source?.timeline === history.tip.id && source.index >= history.endIndex;
-      }),
-  );
 }
 
 function onlyOne(histories: readonly History[]): History {

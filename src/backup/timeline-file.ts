@@ -9,6 +9,14 @@ export interface TimelineLink {
   readonly index: RaftIndex;
 }
 
+/** The span between two breaks in a cluster's history, such as restores and forced starts. */
+export interface Epoch {
+  /** Random. Empty in files of earlier builds. */
+  readonly id: string;
+  /** The ends of the histories that the break has replaced. One that grows afterwards belongs to a cluster that still runs. */
+  readonly replaces: readonly TimelineLink[];
+}
+
 /** Every optional field is missing in timelines written by earlier versions. */
 export interface TimelineInfo {
   /** Hexadecimal, as etcd prints them. */
@@ -26,8 +34,7 @@ export interface TimelineInfo {
   readonly grandparent?: TimelineLink | undefined;
   /** The writer could not continue the parent's entries and started with a snapshot. */
   readonly followsGap?: boolean | undefined;
-  /** The end of the history from which a restore created this cluster. */
-  readonly restoredFrom?: TimelineLink | undefined;
+  readonly epoch?: Epoch | undefined;
   /** The key that encrypts the timeline's other files (keys.ts). Undefined if they are not encrypted. */
   readonly keyId?: string | undefined;
   /** The writer's `--backup-retention` and `--backup-snapshot-interval`. */
@@ -53,6 +60,19 @@ export function linkFromJson(value: unknown): TimelineLink | undefined {
   return isValid ? { timeline: branch, index: index as RaftIndex } : undefined;
 }
 
+export const epochToJson = (epoch: Epoch | undefined) =>
+  epoch && { id: epoch.id, replaces: epoch.replaces.map(linkToJson) };
+
+/** Earlier builds stored only the source of a restore. */
+export function epochFromJson({ epoch, restoredFrom }: Record<string, unknown>): Epoch | undefined {
+  const { id, replaces } = (epoch ?? { id: "", replaces: restoredFrom && [restoredFrom] }) as Record<
+    string,
+    unknown
+  >;
+  if (typeof id !== "string" || !Array.isArray(replaces)) return undefined;
+  return { id, replaces: replaces.flatMap((link) => linkFromJson(link) ?? []) };
+}
+
 export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Array {
   const fields = {
     version,
@@ -60,7 +80,7 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
     begun: new Date(beginMs).toISOString(),
     parent: linkToJson(info.parent) ?? null,
     grandparent: linkToJson(info.grandparent),
-    restoredFrom: linkToJson(info.restoredFrom),
+    epoch: epochToJson(info.epoch),
   };
   return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
 }
@@ -98,7 +118,7 @@ function decode(text: string): TimelineInfo | undefined {
     parent,
     grandparent: linkFromJson(fields["grandparent"]),
     followsGap: fields["followsGap"] === true,
-    restoredFrom: linkFromJson(fields["restoredFrom"]),
+    epoch: epochFromJson(fields),
     keyId: typeof keyId === "string" ? keyId : undefined,
     retentionMs: duration(fields["retentionMs"]),
     snapshotIntervalMs: duration(fields["snapshotIntervalMs"]),

@@ -78,8 +78,16 @@ export async function scanTimeline(
 ): Promise<Timeline> {
   const found = await tryRead(target, () => summarize(target, head, options), options.signal);
   if (!(found instanceof BadFileError)) return found;
-  return { ...head, snapshots: [], segments: [], bytes: 0, listError: found.message };
+  return withoutFiles(head, found.message);
 }
+
+export const withoutFiles = (head: TimelineHead, listError?: string): Timeline => ({
+  ...head,
+  snapshots: [],
+  segments: [],
+  bytes: 0,
+  listError,
+});
 
 async function summarize(
   target: BackupTarget,

@@ -46,10 +46,13 @@ export function backupOnEmptyOf(settings: Settings): "restore" | "wait" | "ignor
   const { backupOnEmpty: value, initialClusterState: state } = settings;
   if (settings.backupTo === "" || settings.sharedLog !== "" || state === "existing") return "ignore";
   if (state === "auto") return value === "default" ? "restore" : value;
-  const names = new Set(settings.initialCluster.split(",").map((pair) => pair.split("=")[0]));
-  if (names.size > 1 || settings.initialCluster === "") return "ignore";
+  if (!listsOneMember(settings)) return "ignore";
   return value === "default" ? "wait" : value;
 }
+
+/** Whether `--initial-cluster` names exactly one member. False with discovery. */
+export const listsOneMember = ({ initialCluster }: Pick<Settings, "initialCluster">): boolean =>
+  initialCluster !== "" && new Set(initialCluster.split(",").map((pair) => pair.split("=")[0])).size === 1;
 
 /** Formats a cluster as sorted `name=URL` pairs, the form that etcd displays and compares. */
 export function formatInitialCluster(cluster: InitialCluster): string {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
 import { loadInvalid } from "../config/testing/load.ts";
+import { silentLogger } from "../lib/logger.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
@@ -46,7 +47,7 @@ describe("--backup-to", () => {
   it("fails startup for an invalid target", async () => {
     for (const target of ["ftp://host/folder", "s3:/bucket/folder"]) {
       const config = configFromObject({ backupTo: target });
-      await assert.rejects(openBackups(config), {
+      await assert.rejects(openBackups(config, silentLogger), {
         message: new RegExp(`^invalid backup target "${target}"`),
       });
     }

@@ -4,9 +4,9 @@ import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
 import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
-import { checkpointFileName } from "../backup/checkpoint.ts";
 import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
+import { HistoryGuard } from "../backup/history-guard.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
@@ -18,6 +18,7 @@ import type { Metrics } from "../lib/metrics.ts";
 import { randomU32 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
+import { memberDirOf, names } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { PeerPort } from "./peer-port.ts";
@@ -26,6 +27,7 @@ import type { PeerPort } from "./peer-port.ts";
 export interface Backups extends BackupSource {
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
+  readonly guard: HistoryGuard;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -41,16 +43,19 @@ interface BackedUp {
   readonly server: EtcdServer;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly onFatal: (error: Error) => void;
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
 }
 
 /** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
-export async function openBackups(config: Config): Promise<Backups> {
+export async function openBackups(config: Config, logger: Logger): Promise<Backups> {
   // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores nothing.
   const target = await openTarget(config.backupTo, config.backupKeyFile, true);
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
+  const guard = new HistoryGuard(config, target, logger);
   return {
+    guard,
     checkpoint: () => writer?.checkpointText ?? "",
     progress: () => writer?.progress,
     listRecoveryPoints() {
@@ -60,7 +65,7 @@ export async function openBackups(config: Config): Promise<Backups> {
       return listing;
     },
     async start(running) {
-      writer = await startWriter(config, target, running);
+      writer = await startWriter(config, target, guard, running);
       return writer;
     },
   };
@@ -108,7 +113,8 @@ export const timelineSettingsOf = (config: Config) => ({
 async function startWriter(
   config: Config,
   target: EncryptedTarget,
-  { server, logger, metrics, peerPort, restored }: BackedUp,
+  guard: HistoryGuard,
+  { server, logger, metrics, peerPort, restored, onFatal }: BackedUp,
 ): Promise<BackupWriter> {
   if (isInDataDir(config)) {
     logger
@@ -127,7 +133,6 @@ async function startWriter(
       retentionMs: config.backupRetentionMs,
       snapshotsMax: config.backupKeep,
       timelineFilesMax: 4096,
-      isForcedCluster: config.forceNewCluster,
     },
     target,
     keyIds: target.keyIds,
@@ -145,10 +150,11 @@ async function startWriter(
     },
     log: server.log,
     points: new RecoveryPointsFile(
-      textFileAt(join(resolve(config.dataDir), "member", "backup-moments")),
+      textFileAt(join(memberDirOf(resolve(config.dataDir)), names.recoveryPoints)),
       `${memberId} in ${clusterId}`,
     ),
-    checkpoint: textFileAt(join(resolve(config.dataDir), "member", checkpointFileName)),
+    checkpoint: textFileAt(join(memberDirOf(resolve(config.dataDir)), names.checkpoint)),
+    history: { beforeUpload: () => guard.beforeUpload(server, onFatal), clear: () => guard.clear() },
     peerCheckpoints: () => peerCheckpoints(server, peerPort),
     member: { clusterId, memberId, ...timelineSettingsOf(config) },
     clock: systemClock,

@@ -3,13 +3,14 @@
  * restart it into the same error, so the process stays up and reports the error on its client and metrics
  * ports. It holds no lock, so `etclite utl repair` can run at the same time.
  */
-import { join, resolve } from "node:path";
+
 import { methods } from "../api/grpc/services.ts";
 import { createMetricsHandler } from "../api/http/app.ts";
 import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { fixturesDirOf } from "../server/datadir/layout.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
@@ -69,7 +70,7 @@ export async function serveHalted(
     records: new CallRecords(routes.keys()),
     servesFrom: Promise.resolve(),
   };
-  const tls = await openTls(config, logger, join(resolve(config.dataDir), "fixtures"));
+  const tls = await openTls(config, logger, fixturesDirOf(config));
   const ports = await openPorts(config, logger, served, tls.client);
   await stopped;
   await ports.stop(0);

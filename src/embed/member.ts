@@ -6,6 +6,7 @@
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
 import { registerTransportMetrics } from "../api/grpc/transport-metrics.ts";
+import { backupOnEmptyOf } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -19,8 +20,9 @@ import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
+import { recordBreak, StaleDataError } from "../server/datadir/history-record.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
-import { type DataDir, openData } from "../server/datadir/open-data.ts";
+import { type DataDir, openData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
@@ -40,6 +42,7 @@ import { openPorts } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
+import type { MemberRestorer } from "./restore-on-empty.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
 import type { SharedStart } from "./shared-host.ts";
 import type { SharedServer } from "./shared-server.ts";
@@ -69,6 +72,8 @@ export interface MemberOptions {
   readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
+  /** From `createRestorer`, if the member may restart within its process. */
+  readonly restorer?: MemberRestorer | undefined;
   /** Replaces `--witness` in a local cluster. */
   readonly witnessStore?: WitnessStore | undefined;
   /** Set only for a member of a local cluster with fault injection. See cluster/DESIGN.md. */
@@ -120,16 +125,32 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
     const shared = await (await import("./shared-host.ts")).prepareShared(withMetrics);
     return startOn(withMetrics, shared.data, { shared });
   }
-  const restorer =
-    config.backupTo === "" ? undefined : (await import("./restore-on-empty.ts")).createRestorer(options);
-  if (config.initialClusterState !== "auto") {
-    const data = await (restorer?.openData() ?? openData(config, logger, { volume: options.faults?.volume }));
-    return startOn(options, data, { restored: restorer?.restored });
+  const restorer = options.restorer ?? (await createRestorer(options));
+  const forEmpty = backupOnEmptyOf(config) === "ignore" ? undefined : restorer;
+  try {
+    if (config.initialClusterState !== "auto") {
+      const data = await (forEmpty?.openData() ??
+        openData(config, logger, { volume: options.faults?.volume }));
+      return await startOn(options, data, { restored: restorer?.restored });
+    }
+    const { startAuto } = await import("./auto/auto-host.ts");
+    return await startAuto(options, forEmpty, (data, auto) =>
+      startOn(options, data, { auto, restored: restorer?.restored }),
+    );
+  } catch (error) {
+    if (!(error instanceof StaleDataError && error.data && restorer)) throw error;
+    await restorer.catchUp(error, error.data);
+    return startMember({ ...options, restorer, restartCause: undefined });
   }
-  const { startAuto } = await import("./auto/auto-host.ts");
-  return startAuto(options, restorer, (data, auto) =>
-    startOn(options, data, { auto, restored: restorer?.restored }),
-  );
+}
+
+/** Undefined without `--backup-to`. */
+export async function createRestorer(
+  options: Pick<MemberOptions, "config" | "logger" | "signal">,
+): Promise<MemberRestorer | undefined> {
+  return options.config.backupTo === ""
+    ? undefined
+    : new (await import("./restore-on-empty.ts")).MemberRestorer(options);
 }
 
 /** At most one of `auto` and `shared` is set. */
@@ -189,7 +210,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const tls = await openTls(config, logger, data.fixturesDir);
   const rootPassword = await readRootPassword(config);
   const backups =
-    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
+    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config, logger);
   await defragmentIfAboveThreshold(config, logger, data);
 
   const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);
@@ -320,6 +341,7 @@ function serverOptions(
   backups: Backups | undefined,
 ): RaftServerOptions {
   const metrics = createServerMetrics(registry);
+  const { memberDir } = data;
   const onSync = (seconds: number) => metrics.walFsyncSeconds.observe(seconds);
   return {
     settings: {
@@ -329,7 +351,12 @@ function serverOptions(
       retainedBytesMax: backups && config.backupBacklogBytes,
     },
     identity: auto?.identity,
-    validate: auto && peerPort && ((local) => auto.validate(local, peerPort.finder)),
+    validate: auto && peerPort && ((local, isForced) => auto.validate(local, peerPort.finder, isForced)),
+    checkBackup: backups && ((local) => backups.guard.beforeStart(local)),
+    ...(memberDir !== undefined && {
+      onBreak: (made) => recordBreak(memberDir, made),
+      onForce: (state) => recordForcedStart(memberDir, state),
+    }),
     clock: faults?.clock ?? systemClock,
     logger,
     metrics,
@@ -347,7 +374,7 @@ function serverOptions(
       return new Map([...cluster].map(([name, urls]) => [name, urls.map((url) => url.href)]));
     },
     initialClusterToken: auto?.initialCluster?.token ?? clusterTokenOf(config),
-    forceNewCluster: config.forceNewCluster,
+    forceNewCluster: data.isForced,
     bootstrapTimeoutMs: 1000,
     finder: peerPort?.finder ?? noPeerFinder,
     connect: (ids) => peerPort?.connect(ids) ?? noPeers,

@@ -1,4 +1,5 @@
 /** Runs a member as this process's service: systemd notification, replacing lost data, and halting on corruption. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
@@ -12,9 +13,12 @@ import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
+import { StaleDataError } from "../server/datadir/history-record.ts";
+import { planRecovery } from "../server/datadir/plan-start.ts";
 import { BackendCopyError, BackendCorruptError } from "../storage/backend/errors.ts";
+import type { Healer } from "./heal.ts";
 import { probePorts } from "./listen.ts";
-import { type RunningMember, startMember } from "./member.ts";
+import { createRestorer, type RunningMember, startMember } from "./member.ts";
 import { memoryBudgetOf } from "./settings.ts";
 
 /** The disk may recover, so a halted member starts again after a delay that doubles between these limits. */
@@ -36,58 +40,64 @@ export interface RunOptions {
  * @throws ConfigError or a system error if the member cannot start.
  */
 export async function runMember(options: RunOptions): Promise<void> {
-  const { config, logger, signal } = options;
-  const stopRequested = aborted(signal);
+  const { config } = options;
   await probePorts(config);
-  const lastingMetrics = new Metrics();
-  let cause: Error | undefined;
   const budget = memoryBudgetOf(config);
   if (!budget.mayCompile) disableJit();
-  for (let delayMs = restartMsMin; !signal.aborted; delayMs = Math.min(2 * delayMs, restartMsMax)) {
+  const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
+  await runUntilStopped(options).finally(() => pressure?.stop());
+}
+
+/** The only loop that restarts a member. */
+async function runUntilStopped(options: RunOptions): Promise<void> {
+  const { config, logger, signal } = options;
+  const stopRequested = aborted(signal);
+  const lasting = { lastingMetrics: new Metrics(), restorer: await createRestorer(options) };
+  const healer =
+    planRecovery(config) === "heal"
+      ? new (await import("./heal.ts")).Healer(options, lasting.restorer!)
+      : undefined;
+  let restartCause: Error | undefined;
+  let haltCause: Error | undefined;
+  for (let delayMs = restartMsMin; !signal.aborted; ) {
     const startMs = systemClock.monotonicMs();
-    const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
+    let member: RunningMember | undefined;
     try {
-      return await runReplacingData(options, stopRequested, lastingMetrics).finally(() => pressure?.stop());
+      member = await startMember({ config, logger, peers: true, signal, restartCause, ...lasting });
+      return await supervise(member, options, stopRequested, healer);
     } catch (error) {
       if (signal.aborted && error === signal.reason) return;
-      // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of
-      // halting.
-      if (isCorruption(error) && !(error instanceof BackendCopyError)) cause = error;
-      else if (cause === undefined || signal.aborted) throw error;
+      releaseFrames(error);
+      const isRecoverable = isRecoverableError(config, error);
+      // A start rejoins by itself.
+      restartCause = member && isRecoverable && planRecovery(config) === "rejoin" ? error : undefined;
+      if (restartCause || error instanceof StaleDataError || (isRecoverable && (await healer?.heal(error))))
+        continue;
+      // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of halting.
+      if ((healer && isRecoverable) || (isCorruption(error) && !(error instanceof BackendCopyError)))
+        haltCause = error as Error;
+      else if (haltCause === undefined || signal.aborted) throw error;
       // For example, `etclite utl repair` holds the lock.
       else logger.warn("failed to start the halted member", { error: (error as Error).message });
       if (systemClock.monotonicMs() - startMs > restartMsMax) delayMs = restartMsMin;
       const { serveHalted } = await import("./halted.ts");
       // systemd restarts a unit that does not report readiness in time.
       reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
-      await serveHalted(options, cause, untilRestart(cause, delayMs, signal));
+      await serveHalted(options, haltCause, untilRestart(healer ? undefined : haltCause, delayMs, signal));
+      delayMs = Math.min(2 * delayMs, restartMsMax);
     }
   }
 }
 
-async function runReplacingData(
-  options: RunOptions,
-  stopRequested: Promise<void>,
-  lastingMetrics: Metrics,
-): Promise<void> {
-  const { config, logger, signal } = options;
-  for (let restartCause: Error | undefined; ; ) {
-    const member = await startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
-    try {
-      return await supervise(member, options, stopRequested);
-    } catch (error) {
-      if (!isReplaceable(config, error)) throw error;
-      releaseFrames(error);
-      restartCause = error;
-    }
-  }
-}
-
-/** Also resolves on shutdown. If an operator has removed the database, a restart would create an empty member. */
-async function untilRestart(cause: Error, delayMs: number, signal: AbortSignal): Promise<void> {
+/** Also resolves on shutdown. If an operator has removed the database of `cause`, a restart would create an empty member. */
+async function untilRestart(cause: Error | undefined, delayMs: number, signal: AbortSignal): Promise<void> {
   const file = fileOf(cause);
   do await sleep(delayMs, undefined, { signal }).catch(() => {});
-  while (!signal.aborted && !(file !== undefined && (await exists(file).catch(() => false))));
+  while (
+    !signal.aborted &&
+    cause !== undefined &&
+    !(file !== undefined && (await exists(file).catch(() => false)))
+  );
 }
 
 const fileOf = (error: unknown): string | undefined =>
@@ -102,10 +112,8 @@ function releaseFrames(error: unknown): void {
   for (let next = error; next instanceof Error; next = next.cause) void next.stack;
 }
 
-const isReplaceable = (config: Config, error: unknown): error is Error =>
-  config.sharedLog === ""
-    ? config.initialClusterState === "auto" && config.replaceCorruptData && isLostData(error)
-    : error instanceof RestartError || isLostData(error);
+const isRecoverableError = (config: Config, error: unknown): error is Error =>
+  planRecovery(config) !== "none" && (error instanceof RestartError || isLostData(error));
 
 /**
  * Runs the member until it ends, and always stops it before settling. Rejects if the member fails to become
@@ -115,11 +123,15 @@ async function supervise(
   member: RunningMember,
   { config, logger, onReady, onFatal }: RunOptions,
   stopRequested: Promise<void>,
+  healer: Healer | undefined,
 ): Promise<void> {
-  const ended = Promise.race([member.failed, member.removed, stopRequested]);
+  const watch = healer?.watch(member.server);
+  const failed = Promise.race([member.failed, ...(watch ? [watch.due] : [])]);
+  const ended = Promise.race([failed, member.removed, stopRequested]);
   let unusable: Error | undefined;
-  void member.failed.then((error) => {
-    if (isCorruption(error) || isReplaceable(config, error)) unusable = error;
+  void failed.then((error) => {
+    if (error instanceof StaleDataError || isCorruption(error) || isRecoverableError(config, error))
+      unusable = error;
     else onFatal(error);
   });
   try {
@@ -131,7 +143,7 @@ async function supervise(
     // After an error the process may continue, halted or with new data.
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
   } finally {
-    await member.stop();
+    await member.stop().finally(() => watch?.stop());
   }
   if (unusable !== undefined) throw unusable;
 }

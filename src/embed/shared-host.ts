@@ -1,6 +1,7 @@
 /** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
+
 import { randomInt } from "node:crypto";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { SnapshotDir } from "../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../config/config.ts";
 import type { ClusterId } from "../lib/ids.ts";
@@ -16,10 +17,11 @@ import { createSharedLogMetrics, type SharedLogMetrics } from "../replication/sh
 import { openLogStore } from "../replication/shared/open-store.ts";
 import { DivergedError, RestartError } from "../replication/shared/restart-error.ts";
 import { storeNames } from "../replication/shared/store-monitor.ts";
+import { memberDirOf } from "../server/datadir/layout.ts";
 import { type DataDir, openData } from "../server/datadir/open-data.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../server/datadir/quarantine.ts";
 import { checkLogKind, type SharedLogMarker, writeMarker } from "../server/datadir/shared-log-marker.ts";
 import type { RaftServerOptions } from "../server/raft-server.ts";
-import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./auto/quarantine.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
 import { createSharedServer, type SharedServer } from "./shared-server.ts";
 import { openStartupProbes } from "./startup-probes.ts";
@@ -51,7 +53,7 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
   // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
   if (marker !== undefined && options.restartCause instanceof DivergedError)
-    await writeMarker(join(resolve(config.dataDir), "member"), {
+    await writeMarker(memberDirOf(resolve(config.dataDir)), {
       ...marker,
       lostPosition: options.restartCause.lostPosition,
     });

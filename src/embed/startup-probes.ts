@@ -1,10 +1,11 @@
 /** The health endpoints of a member that has no server yet. */
-import { join, resolve } from "node:path";
+
 import { createMetricsHandler } from "../api/http/app.ts";
 import type { HealthSource } from "../api/http/health.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { fixturesDirOf } from "../server/datadir/layout.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { openTls } from "./tls.ts";
@@ -25,7 +26,7 @@ export async function openStartupProbes(
   { metrics, dependency }: Pick<HealthSource, "dependency"> & { readonly metrics?: Metrics } = {},
 ): Promise<Pick<Ports, "stop">> {
   const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
-  const fixturesDir = join(resolve(config.dataDir), "fixtures");
+  const fixturesDir = fixturesDirOf(config);
   const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const fetchMetrics = createMetricsHandler({
     metrics: metrics ? new Metrics().include(metrics) : new Metrics(),
@@ -42,4 +43,17 @@ export async function openStartupProbes(
   };
   const metricsOnly = { ...config, listenClientUrls: [], listenClientHttpUrls: [] };
   return openPorts(metricsOnly, logger, served, tls);
+}
+
+/** Runs a long step of a start with the probes open. */
+export async function whileStarting<T>(config: Config, logger: Logger, step: () => Promise<T>): Promise<T> {
+  const probes = await openStartupProbes(config, logger);
+  // The clock's timers do not keep the process alive, and there may be no listener.
+  const keepAlive = setInterval(() => {}, 60_000);
+  try {
+    return await step();
+  } finally {
+    clearInterval(keepAlive);
+    await probes.stop(0);
+  }
 }

@@ -108,7 +108,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       await withServer(alone, { peers: true, waits: true }, async (client) => {
         assert.deepEqual(await agreedState(client), pick(expected, agreed));
         const { header } = await client.call(KV.method.put, { key: Uint8Array.of(1) });
-        assert.equal(Number(header!.revision), Number(expected["revision"]) + 1);
+        assert.equal(Number(header!.revision), Number(expected["revision"]) + 1_000_000_001);
       });
     });
 

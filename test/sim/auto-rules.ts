@@ -162,7 +162,7 @@ export const disabledStartRules: readonly StartRule[] = [
       ...inputs,
       patchStart: (start) => ({
         ...start,
-        validate: (local, client) => start.validate({ ...local, hasRemovedMembers: true }, client),
+        validate: (local, client) => start.validate({ ...local, hasRemovedMembers: true }, client, false),
       }),
     }),
   },

@@ -118,6 +118,13 @@ export const bans: readonly Ban[] = [
     in: "code",
   },
   {
+    pattern:
+      /\bjoin\([^;\n]*?"(?:member|store|log|snap|wal|snapshots|fixtures|id|owner|reserve)"|"(?:member\.[a-z-]+ing|store\.(?:2|repair)|(?:bootstrap|history|shared-log)\.json|backup-(?:checkpoint|moments))/,
+    reason: "take the names in a data directory from server/datadir/layout.ts",
+    where: (source) => product(source) && !/datadir\/(?:layout|etcd-guard-file)\.ts$/.test(source.path),
+    in: "code and strings",
+  },
+  {
     pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|skip|todo): /,
     reason: "tests must not be skipped or focused",
     where: (source) => /\.test\.ts$/.test(source.path),

@@ -182,6 +182,7 @@ describe("bans", () => {
     ["src/api/grpc/a.test.ts", "it.only(1)"],
     ["src/api/grpc/a.test.ts", "it(x, { skip: true }, f)"],
     ["src/api/grpc/a.ts", "Bun.file(x)"],
+    ["src/embed/a.ts", 'join(resolve(dir), "member")'],
     ["src/api/grpc/a.ts", "error?.message === text"],
     ["src/api/grpc/a.ts", "(error as Error).message !== text"],
     ["src/api/grpc/a.ts", "text === errors.noSpace.text"],

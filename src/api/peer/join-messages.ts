@@ -39,6 +39,8 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     matchIndex: BigInt(caller.matchIndex),
     lastTerm: BigInt(last.term),
     lastIndex: BigInt(last.index),
+    breakIndex: BigInt(status.lastBreak?.index ?? 0),
+    breakRevision: BigInt(status.lastBreak?.revision ?? 0),
   };
   return toBinary("BootstrapStatus", { decision, tokenDigest, joined });
 }
@@ -64,6 +66,9 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
       hasLeader,
       leaderId: joined.leaderId as MemberId,
       last: { term: Number(joined.lastTerm) as Term, index: Number(joined.lastIndex) as RaftIndex },
+      ...(joined.breakIndex > 0n && {
+        lastBreak: { index: Number(joined.breakIndex), revision: Number(joined.breakRevision) },
+      }),
       caller: { isRemoved, isConnected, matchIndex: Number(joined.matchIndex) as RaftIndex },
     };
   }

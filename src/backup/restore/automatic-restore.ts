@@ -1,11 +1,14 @@
 /** Restores the latest recovery point without an operator, and retries until that succeeds. See ../DESIGN.md. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../lib/caught.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { RestoreControl } from "../../replication/raft/auto/supervise-restore.ts";
+import type { ReplacedData } from "../../server/datadir/history-record.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
+import { revisionOf } from "../compare.ts";
 import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
 import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
@@ -24,6 +27,10 @@ export interface AutomaticRestoreOptions {
   readonly isNeeded: (target: BackupTarget) => Promise<boolean>;
   /** The ways out of a wait, for the log. */
   readonly action: string;
+  /** Set if the member has data. It is set aside only when the restored data is complete. */
+  readonly replaced?: ReplacedData | undefined;
+  /** Whether the first failure ends the restore, because the member may be able to serve without it. */
+  readonly triesOnce?: boolean | undefined;
 }
 
 /** Failed attempts transfer about this much in the long run, or one attempt's bytes if that is more. */
@@ -69,7 +76,7 @@ export async function restoreAutomatically(
   options: AutomaticRestoreOptions,
   control: RestoreControl,
 ): Promise<Restored | undefined> {
-  const { member, timeline, action } = options;
+  const { member, timeline, action, replaced } = options;
   const { signal, report, logger } = control;
   const target = new MeteredTarget(await options.openTarget(), signal);
   let step = "";
@@ -79,6 +86,7 @@ export async function restoreAutomatically(
   };
   const wait = async (error: string, delayMs: number) => {
     signal.throwIfAborted();
+    if (options.triesOnce) throw new Error(error);
     const fields = { error, "retry-after-seconds": Math.ceil(delayMs / 1000), action };
     report("waiting to restore the backup", { target: target.location, ...fields });
     await sleep(delayMs, undefined, { signal });
@@ -107,13 +115,15 @@ export async function restoreAutomatically(
     if (!(await options.isNeeded(target))) return undefined;
     const catalog = await readCatalog(target, { skipSizes: true });
     checkToken(catalog, timeline);
+    if (replaced && catalog.histories.every((history) => revisionOf(history) < replaced.revision))
+      throw new Error(`the backup does not reach revision ${replaced.revision}, which this member has`);
     const watchMs = quietMs(catalog, options.backupDelayMs, systemClock.wallMs());
     progress(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);
     await sleep(watchMs, undefined, { signal });
     await control.whenAllEmpty();
     await checkUnchanged(target, catalog);
     progress("downloading");
-    const source = { target, catalog, goal: {}, timeline: undefined, bumpRevision: revisionBump };
+    const source = { target, catalog, goal: {}, timeline: undefined, bumpRevision: revisionBump, replaced };
     return restoreBackup({ ...source, ...member, isAutomatic: true }, logger, async (store) => {
       // The download may have taken hours.
       await checkUnchanged(target, catalog);

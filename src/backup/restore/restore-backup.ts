@@ -1,16 +1,20 @@
 /** Restores any recovery point in a backup. */
 
-import { rm, writeFile } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import { writeTextFile } from "../../lib/disk.ts";
 import { isWitnessId, type RaftIndex, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
 import { Replay } from "../../replication/raft/replay.ts";
-import { idsAfter } from "../../replication/shared/members.ts";
+import { idsAfter, storedMembers } from "../../replication/shared/members.ts";
 import { createBackendFromFile, syncFiles } from "../../server/datadir/create-backend.ts";
+import { newEpochId, type ReplacedData, writeHistoryRecord } from "../../server/datadir/history-record.ts";
+import { names } from "../../server/datadir/layout.ts";
 import {
   clusterRows,
   createMemberDir,
@@ -26,20 +30,21 @@ import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../catalog.ts";
-import { checkpointFileName, encodeCheckpoint } from "../checkpoint.ts";
+import { encodeCheckpoint } from "../checkpoint.ts";
+import { endOf, relatedHistories } from "../compare.ts";
 import type { History } from "../histories.ts";
 import { type Goal, gapAfter, planRestore, type RestorePlan, strandedAfter } from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
-import type { TimelineLink } from "../timeline-file.ts";
+import type { Epoch, TimelineLink } from "../timeline-file.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
- * any that they have seen.
+ * any that they have seen. This also clears hundreds of breaks (replication/raft/break-history.ts) that never reached the backup.
  */
-export const revisionBump = 1_000_000_000;
+export const revisionBump = 1_000_000_000_000;
 
 /** SQLite's page cache for reads. It is small, because a restore must fit into any `--memory-limit`. */
 export const cacheBytes = 2 * 1024 * 1024;
@@ -56,11 +61,14 @@ interface BackupSource {
    * revision is marked as compacted. 0 disables both the bump and the compaction.
    */
   readonly bumpRevision: number;
+  /** Set if a member restores the backup in the place of its own data. */
+  readonly replaced?: ReplacedData | undefined;
 }
 
 export type BackupRestoreOptions = BackupSource & NewMemberOptions;
 
 export interface Restored extends Reached {
+  readonly catalog: Catalog;
   readonly plan: RestorePlan;
   readonly snapshot: SnapshotFile;
   /** The last entry that the restored backend has applied. */
@@ -73,7 +81,7 @@ export interface Restored extends Reached {
 export interface RestoredStore {
   readonly dir: string;
   readonly cluster: NewCluster;
-  readonly restoredFrom: TimelineLink;
+  readonly epoch: Epoch;
 }
 
 /**
@@ -94,13 +102,20 @@ export async function restoreBackup(
       return clusterRows(cluster);
     });
     await syncFiles(dir);
-    const { tip, endIndex } = restored.plan.history;
-    const restoredFrom = { timeline: tip.id, index: endIndex as RaftIndex };
-    const written = await startHistory?.({ dir, cluster: cluster!, restoredFrom });
-    await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom, written }), {
-      mode: 0o600,
-      flush: true,
-    });
+    const site = {
+      memberNames: [...options.initialCluster.keys()],
+      tokenDigest: tokenDigest("backup", options.initialClusterToken),
+    };
+    // `--timeline` may name an ancestor of a history's tip.
+    const { histories } = restored.catalog;
+    const { tip } = restored.plan.history;
+    const sources = histories.filter(({ lineage }) => lineage.some(({ timeline }) => timeline === tip));
+    const epoch = { id: newEpochId(), replaces: relatedHistories(histories, sources, site).map(endOf) };
+    const written = await startHistory?.({ dir, cluster: cluster!, epoch });
+    await writeTextFile(nodeDisk, join(dirname(dir), names.checkpoint), encodeCheckpoint({ epoch, written }));
+    // The old cluster may run until the new one starts.
+    if (written === undefined && options.bumpRevision > 0)
+      await writeHistoryRecord(dirname(dir), { epochId: epoch.id });
     return { ...restored.position, cluster: cluster! };
   });
   return restored!;
@@ -138,6 +153,7 @@ export async function restoreStore(
         `revision ${goal.revision} is not in the backup: the cluster skipped it after its shared log had lost writes`,
       );
     }
+    const removed = source.replaced ? checkReplacement(backend, source.replaced) : [];
     const bumpRevision = bumpBeyond(catalog, revision, source.bumpRevision);
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
@@ -150,14 +166,39 @@ export async function restoreStore(
       key,
       value: undefined,
     }));
-    const position = await finalizeBackend(backend, [...members, ...witness, ...alarms], bumpRevision);
+    const position = await finalizeBackend(
+      backend,
+      [...members, ...removed, ...witness, ...alarms],
+      bumpRevision,
+    );
     const problem = reached.next
       ? undefined
       : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
-    return { ...reached, problem, plan, snapshot, position, revision: backend.position.revision };
+    return { ...reached, problem, catalog, plan, snapshot, position, revision: backend.position.revision };
   } finally {
     await backend.close();
   }
+}
+
+/**
+ * Returns rows that mark the former members as removed, if the member did not wait for its peers before either.
+ * @throws Error if the restored state is earlier than the member's own, whatever the target's names say, or has other voters.
+ */
+function checkReplacement(
+  backend: Backend,
+  { revision, isForced, hasRemovedMembers }: ReplacedData,
+): MetaChange[] {
+  if (backend.position.revision < revision)
+    throw new Error(
+      `the backup ends at revision ${backend.position.revision}, and this member has revision ${revision}`,
+    );
+  const members = storedMembers(backend);
+  if (members.voters().length > 1 && !isForced) {
+    throw new Error(
+      "the backup belongs to a cluster of several members: replace this member, or use --force-new-cluster if the others are gone",
+    );
+  }
+  return isForced || hasRemovedMembers ? members.members().map(({ id }) => removedRow(id)) : [];
 }
 
 /** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */

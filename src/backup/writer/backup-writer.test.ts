@@ -288,19 +288,6 @@ describe("BackupWriter", () => {
     assert.deepEqual([fields?.["backup-revision"], fields?.["revision"]], [11, 1]);
   });
 
-  it("starts a separate history after --force-new-cluster", async () => {
-    const target = new FaultyTarget();
-    const member = await TestMember.start(target);
-    await member.startWriter();
-    await member.write(5);
-    await member.advance(12_000);
-    await member.writer.stop();
-    await member.startWriter({ isForcedCluster: true });
-    await member.advance(12_000);
-    const parents = [...(await readCatalog(target)).timelines.values()].map(({ info }) => info?.parent);
-    assert.deepEqual(parents, [undefined, undefined]);
-  });
-
   it("warns when it stops with entries that are not backed up", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);

@@ -37,7 +37,6 @@ export class BackupWriter {
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #timeline: TimelineWriter | undefined;
-  #mustStartHistory: boolean;
   /** The label of the latest restorable point before the current timeline; 0 if none is known. */
   #earlierMs = 0;
   #isStopping = false;
@@ -50,14 +49,11 @@ export class BackupWriter {
     this.#failures = new Failures(clock, logger, metrics.failures);
     this.#housekeeper = new Housekeeper(deps);
     this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
-    this.#mustStartHistory = settings.isForcedCluster;
   }
 
   static async start(deps: BackupDependencies): Promise<BackupWriter> {
     const checkpoint = decodeCheckpoint(await deps.checkpoint.read());
     const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), checkpoint);
-    // The checkpoint names the history of the old cluster.
-    if (deps.settings.isForcedCluster) await writer.#saveCheckpoint({});
     writer.#schedulePoll();
     return writer;
   }
@@ -187,13 +183,18 @@ export class BackupWriter {
 
   /** Returns whether a peer knew a later timeline than this member. Never rejects. */
   async #adoptPeerCheckpoint(): Promise<boolean> {
-    const peers = (await this.#deps.peerCheckpoints()).map(decodeCheckpoint);
+    // A peer that joined before a break was settled has the checkpoint of the replaced history.
+    const replaced = this.#checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
+    const peers = (await this.#deps.peerCheckpoints())
+      .map(decodeCheckpoint)
+      .filter(({ written }) => !replaced.includes(written?.timeline ?? ""));
     const indexOf = ({ written }: Checkpoint) => written?.index ?? -1;
     const own = this.#checkpoint;
     const latest = peers.reduce((best, peer) => (indexOf(peer) > indexOf(best) ? peer : best), own);
     const isLater = latest.written?.timeline !== own.written?.timeline;
     if (this.#isStopping || this.#timeline !== undefined) return false;
     const { verified } = peers.find(({ written }) => written?.timeline === own.written?.timeline) ?? own;
+    if (isLater) await this.#deps.history?.clear().catch(() => {});
     if (isLater) await this.#saveCheckpoint({ ...latest, isFromPeer: true, hasKey: undefined });
     else if (verified?.last !== own.verified?.last) await this.#saveCheckpoint({ ...own, verified });
     return isLater;
@@ -222,7 +223,10 @@ export class BackupWriter {
     this.#points.discardAfter(server.applied.index);
     const heads = await readHeads(target);
     await this.#checkEncryption([...heads.values()]);
-    const found = this.#mustStartHistory ? undefined : await this.#findParent(heads);
+    await this.#checkpointWrite;
+    if (await deps.history?.beforeUpload()) this.#checkpoint = decodeCheckpoint(await deps.checkpoint.read());
+    const found = await this.#findParent(heads);
+    const { id, replaces = [] } = found?.epoch ?? this.#checkpoint.epoch ?? {};
     const fields = {
       target: target.location,
       key: deps.keyIds[0],
@@ -235,7 +239,7 @@ export class BackupWriter {
     const context = {
       deps,
       points: this.#points,
-      restoredFrom: found?.restoredFrom ?? this.#checkpoint.restoredFrom,
+      epoch: { id: id || `${deps.random().toString(16)}${deps.random().toString(16)}`, replaces },
       saveCheckpoint: (checkpoint: Checkpoint) =>
         this.#saveCheckpoint({ ...checkpoint, verified: this.#checkpoint.verified }),
       verifiedFiles: () => this.#checkpoint.verified,
@@ -243,9 +247,7 @@ export class BackupWriter {
       onStall: (error: Error) => this.#failures.failed(error),
       onBacklog: () => deps.clock.nextIteration(() => this.#poll()),
     };
-    const timeline = await TimelineWriter.start(context, found);
-    this.#mustStartHistory = false;
-    return timeline;
+    return TimelineWriter.start(context, found);
   }
 
   /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */

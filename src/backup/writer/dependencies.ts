@@ -24,8 +24,6 @@ export interface BackupSettings extends RetentionPolicy {
    * directory and the cost of a failover.
    */
   readonly timelineFilesMax: number;
-  /** `--force-new-cluster`: the member starts a separate history, because the old cluster may still be running. */
-  readonly isForcedCluster: boolean;
 }
 
 export interface BackedUpServer {
@@ -61,6 +59,13 @@ export interface BackupDependencies {
    * peers on the leader. Never rejects.
    */
   readonly peerCheckpoints: () => Promise<readonly string[]>;
+  /** What the member has yet to settle with the backup. */
+  readonly history?: {
+    /** Resolves with true if it has replaced the checkpoint. Rejects if no timeline may start. */
+    beforeUpload(): Promise<boolean>;
+    /** Called when a peer has started a timeline for this member's log. */
+    clear(): Promise<void>;
+  };
   readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host" | "tokenDigest">;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -65,7 +65,11 @@ describe("BackupWriter with keys", () => {
     await lead(member, a);
     const names = [...target.files.keys()];
     await lead(member, undefined);
-    await lead(member, undefined, { isForcedCluster: true });
+    // As after a break in the history.
+    const { checkpointText } = member;
+    member.checkpointText = "";
+    await lead(member, undefined);
+    member.checkpointText = checkpointText;
     await lead(member, b);
     assert.deepEqual([...target.files.keys()], names);
     await lead(member, rotated);

@@ -1,13 +1,14 @@
 /** Finds the history that this member's log continues. Lists only the last few timelines, however large the backup is. */
+
 import { decodeEntries, type EntryRun, entryOverheadBytes } from "../../codec/entry-record.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Checkpoint } from "../checkpoint.ts";
 import { fingerprintOf, isSameEntry } from "../fingerprint.ts";
-import { type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
+import { epochOf, type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
 import { BackupKeyError } from "../read-files.ts";
 import { redactEntries } from "../redact-entries.ts";
-import type { TimelineLink } from "../timeline-file.ts";
+import type { Epoch, TimelineLink } from "../timeline-file.ts";
 import { ancestry, recentFilesMax, scanTimeline, type TimelineHead } from "../timelines.ts";
 import type { Chain } from "./chain-monitor.ts";
 import type { BackupDependencies } from "./dependencies.ts";
@@ -15,7 +16,7 @@ import type { BackupDependencies } from "./dependencies.ts";
 export interface FoundParent {
   readonly parent: TimelineLink;
   readonly grandparent: TimelineLink | undefined;
-  readonly restoredFrom: TimelineLink | undefined;
+  readonly epoch: Epoch | undefined;
   /** The chain to extend, or the reason why a snapshot is needed. */
   readonly resume: Chain | string;
   /** The chain has files that are not encrypted with the current key. Its entries continue, and a snapshot is due at once. */
@@ -62,7 +63,7 @@ export async function findParent(
     if (lacksKey && (isOwn || own === undefined)) throw badFile;
     if (!isOwn) continue;
     // The log of an automatically restored cluster starts at the snapshot that the restore uploaded.
-    const startsLog = history.segments.length === 0 && tip.info?.restoredFrom !== undefined;
+    const startsLog = history.segments.length === 0 && Boolean(epochOf(history)?.replaces.length);
     const unverified =
       isInLog || startsLog ? undefined : "the WAL does not reach back to the end of the backup";
     const resume = badFile?.message ?? unverified ?? (await resumeAfter(deps, history));
@@ -71,7 +72,7 @@ export async function findParent(
     return {
       parent: { timeline: tip.id, index: typeof resume === "string" ? lastIndex : resume.to.index },
       grandparent: tip.parent ?? (tip.id === own?.id ? checkpoint.parent : undefined),
-      restoredFrom: tip.info?.restoredFrom,
+      epoch: epochOf(history),
       resume,
       hasOtherKey: needed.some(({ timeline }) => heads.get(timeline)?.info?.keyId !== keyIds[0]),
     };

@@ -1,11 +1,12 @@
 /** Writes timelines while this member is the leader: entries as they are applied, and periodic snapshots in the background. */
+
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import type { Checkpoint } from "../checkpoint.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
 import type { LogSource, SnapshotFile } from "../read-files.ts";
 import type { BackupContent } from "../target.ts";
-import { encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
+import { type Epoch, encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
 import { type BrokenChain, type Chain, ChainMonitor, type MonitorContext } from "./chain-monitor.ts";
 import type { FoundParent } from "./find-parent.ts";
 import { EntriesGatherer } from "./gather-entries.ts";
@@ -26,7 +27,7 @@ const unchangedIntervals = 7;
 
 export interface WriterContext extends MonitorContext {
   readonly points: RecoveryPointIndex;
-  readonly restoredFrom: TimelineLink | undefined;
+  readonly epoch: Epoch;
   /** Never rejects. */
   readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
   readonly onStall: (error: Error) => void;
@@ -311,16 +312,16 @@ export class TimelineWriter {
     await this.#context.saveCheckpoint({
       written: { timeline: id, index },
       parent,
-      restoredFrom: this.#context.restoredFrom,
+      epoch: this.#context.epoch,
     });
   }
 
   async #createMetadata(): Promise<void> {
     const { id, hasMetadata, beginMs, parent, grandparent, followsGap } = this.#timeline;
     if (hasMetadata) return;
-    const { deps, restoredFrom } = this.#context;
+    const { deps, epoch } = this.#context;
     const { retentionMs, snapshotIntervalMs } = deps.settings;
-    const links = { parent, grandparent, followsGap, restoredFrom };
+    const links = { parent, grandparent, followsGap, epoch };
     const settings = { keyId: deps.keyIds[0], retentionMs, snapshotIntervalMs };
     const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, ...settings });
     await this.#upload(

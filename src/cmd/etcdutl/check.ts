@@ -1,39 +1,65 @@
-/** `etclite utl check`: verifies a data directory without modifying it, and reports problems per file. */
+/** `etclite utl check`: verifies a data directory without modifying it, and reports its problems and what a start would do. */
 
+import type { Config } from "../../config/config.ts";
+import { configFromObject } from "../../config/from-object.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
+import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
 import { type DirReport, inspectDir } from "../../server/datadir/inspect.ts";
+import { takeInventory } from "../../server/datadir/inventory.ts";
 import { lockStopped } from "../../server/datadir/open-stopped.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { describeStart, type StartDescription } from "./describe-start.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
+import { readConfig } from "./restore-member.ts";
 
 export async function check({ flags, output }: CommandCall): Promise<number> {
-  const [dataDir, walDir] = [flags.string("data-dir"), flags.string("wal-dir")];
   const format = flags.string("write-out");
   if (format !== "simple" && format !== "json") {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const { store, paths, isCache, release } = await lockStopped(
-      dataDir,
-      walDir || undefined,
-      flags.durationMs("timeout"),
+    const config = await settingsOf(flags);
+    const dirs = { dataDir: config.dataDir, walDir: config.walDir || undefined };
+    const locked = await lockStopped(dirs.dataDir, dirs.walDir, flags.durationMs("timeout")).catch(
+      async (error) => {
+        if (error instanceof DirInUseError) throw error;
+        const start = await describeStart(await takeInventory(dirs), config);
+        output.out(format === "json" ? `${JSON.stringify({ start })}\n` : `${startLine(start)}\n`);
+        throw error;
+      },
     );
     try {
       const bar = progressBar({ isTerminal: process.stderr.isTTY === true, err: output.err }, "checking");
-      const report = await inspectDir({ store, isCache, ...paths }, (what, done, total) =>
+      const { report, database } = await inspectDir(locked, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());
-      output.out(format === "json" ? `${JSON.stringify(report)}\n` : textOf(report));
+      const start = await describeStart(locked.found, config, database);
+      output.out(format === "json" ? `${JSON.stringify({ ...report, start })}\n` : textOf(report, start));
       return report.problems.length === 0 ? ExitCode.success : ExitCode.error;
     } finally {
-      release();
+      locked.release();
     }
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
 }
 
-function textOf({ log, store, notes, problems }: DirReport): string {
+/** The server's settings: those of `--config-file`, or else the defaults. A flag overrides them. */
+async function settingsOf(flags: CommandCall["flags"]): Promise<Config> {
+  const path = flags.string("config-file");
+  if (path === "" && !flags.isGiven("data-dir"))
+    throw new Error("check requires --data-dir or --config-file");
+  const config = path === "" ? configFromObject({}) : await readConfig(path);
+  return {
+    ...config,
+    dataDir: flags.string("data-dir") || config.dataDir,
+    walDir: flags.string("wal-dir") || config.walDir,
+  };
+}
+
+const startLine = ({ action, reason }: StartDescription): string => `start: ${action}: ${reason}`;
+
+function textOf({ log, store, notes, problems }: DirReport, start: StartDescription): string {
   const lines: string[] = [];
   if (log) {
     const { dir, segments, entries, firstIndex, lastIndex, lastTerm, commit } = log;
@@ -51,6 +77,7 @@ function textOf({ log, store, notes, problems }: DirReport): string {
   }
   for (const note of notes) lines.push(`note: ${note}`);
   for (const problem of problems) lines.push(`problem: ${problem}`);
+  lines.push(startLine(start));
   const count = problems.length;
   lines.push(count === 0 ? "no problems found" : `${count} ${count === 1 ? "problem" : "problems"} found`);
   return `${lines.join("\n")}\n`;

@@ -65,12 +65,13 @@ export const utlCommands: Command = {
     },
     {
       use: "check --data-dir {data dir}",
-      short: "Checks an etclite data directory for corruption",
+      short: "Checks an etclite data directory for corruption, and prints what a start would do",
       flags: [
-        {
-          ...text("data-dir", "Required. The data directory to check. It must not be in use by a server."),
-          isRequired: true,
-        },
+        text(
+          "config-file",
+          "The member's configuration file. Supplies the directories, the backup and the other settings of a start",
+        ),
+        text("data-dir", "The data directory to check. It must not be in use by a server."),
         text("wal-dir", "Path to the WAL, if it is not in the data directory"),
       ],
       run: async (call) => (await import("./check.ts")).check(call),

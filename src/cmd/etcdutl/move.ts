@@ -1,9 +1,10 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
-import { join } from "node:path";
-import { databaseIn, isEtcdMember } from "../../server/datadir/etcd-guard-file.ts";
+
+import { databaseIn, etcdWalIn, isEtcdMember } from "../../server/datadir/etcd-guard-file.ts";
 import { exportToEtcd } from "../../server/datadir/export-etcd.ts";
 import { importEtcd } from "../../server/datadir/import-etcd.ts";
 import { checkDiskSpaceForImport } from "../../server/datadir/import-space.ts";
+import { memberDirOf } from "../../server/datadir/layout.ts";
 import { stageMember } from "../../server/datadir/staging.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
@@ -20,12 +21,13 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
   }
   const [fromWal, walDir] = [flags.string("from-wal-dir"), flags.string("wal-dir")];
   try {
-    const member = join(from, "member");
+    const member = memberDirOf(from);
     if (!(await isEtcdMember(member)))
       throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
       await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
-      await importEtcd({ member, wal: fromWal || join(member, "wal") }, staged, loggerTo(output));
+      await staged.prepareWal();
+      await importEtcd({ member, wal: fromWal || etcdWalIn(member) }, staged, loggerTo(output));
     });
     return ExitCode.success;
   } catch (error) {

@@ -1,5 +1,6 @@
 /** Creates the data directory for a member of a new cluster from a snapshot. */
-import { basename, join } from "node:path";
+
+import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -8,8 +9,9 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared/snapshots.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
+import { newEpochId, writeHistoryRecord } from "../../server/datadir/history-record.ts";
+import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
-import { stagingDirOf } from "../../server/datadir/staging.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
@@ -32,9 +34,9 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   await rejectNonEmpty(dataDir);
   const paths = {
     path: snapshotPath,
-    "wal-dir": options.walDir ?? join(dataDir, "member", "log"),
+    "wal-dir": options.walDir ?? join(memberDirOf(dataDir), names.wal),
     "data-dir": dataDir,
-    "store-dir": join(dataDir, "member", "store"),
+    "store-dir": join(memberDirOf(dataDir), names.database),
   };
   logger.info("restoring snapshot", paths);
   let imported: Imported | undefined;
@@ -46,6 +48,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
       term: firstTerm,
       rows: clusterRows(cluster),
     });
+    await writeHistoryRecord(dirname(dir), { epochId: newEpochId() });
     return { ...imported, cluster };
   });
   const { revision, compactRevision, versions } = imported!;
@@ -76,13 +79,16 @@ export async function importSnapshot(
 }
 
 /**
- * etcdutl requires an empty directory. This check ignores `lost+found`, dotfiles and the staging directory of
- * an interrupted restore.
+ * etcdutl requires an empty directory. This check ignores `lost+found`, dotfiles, and what a server or an
+ * interrupted restore leaves beside `member`.
  */
 async function rejectNonEmpty(dataDir: string): Promise<void> {
-  const ignored = ["lost+found", basename(stagingDirOf(dataDir, "restore"))];
+  const ignored = ["lost+found", stagingNames.restore, names.fixtures];
   const isEmpty = await nodeDisk.list(dataDir).then(
-    (names) => names.every((name) => name.startsWith(".") || ignored.includes(name)),
+    (found) =>
+      found.every(
+        (name) => name.startsWith(".") || name.startsWith(quarantinePrefix) || ignored.includes(name),
+      ),
     (error: NodeJS.ErrnoException) => error.code === "ENOENT",
   );
   if (!isEmpty) throw new Error(`data-dir ${goQuote(dataDir)} not empty or could not be read`);

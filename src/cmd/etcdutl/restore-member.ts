@@ -87,7 +87,7 @@ function checkSharedLog(url: string, flags: CommandCall["flags"]): void {
 }
 
 /** Loads the file as the server does, so that both derive the same defaults. */
-async function readConfig(path: string): Promise<Config> {
+export async function readConfig(path: string): Promise<Config> {
   const { loadConfig } = await import("../../config/load.ts");
   const readFile = (file: string) => readFileSync(file, "utf8");
   const loaded = await loadConfig({ args: [`--config-file=${path}`], env: {}, readFile, defaultHost });

@@ -1,4 +1,5 @@
 /** Creates a shared log that starts with a restored store. Members load it from there, so no data directory is written. */
+
 import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -14,6 +15,7 @@ import type { LogStore } from "../../replication/shared/log-store.ts";
 import { openLogStore } from "../../replication/shared/open-store.ts";
 import { firstRecord } from "../../replication/shared/record.ts";
 import { partsOf, progressReporter } from "../../replication/shared/snapshots.ts";
+import { names } from "../../server/datadir/layout.ts";
 import { confStateKey, metaBucket } from "../../state/membership/conf-state-row.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { bucketsAt, copyPlainBuckets } from "../../state/snapshot/store-buckets.ts";
@@ -47,7 +49,7 @@ export async function createSharedLog<T>(
     // Report a wrong URL before the slow work.
     if ((await store.inspect()) !== undefined) throw alreadyExists(store);
     return await withTemporaryDir(async (parent) => {
-      const dir = join(parent, "store");
+      const dir = join(parent, names.database);
       logger.info("preparing the shared log", { "shared-log": store.displayName, "temporary-dir": parent });
       const filled = await fillStore(dir);
       const backend = await openBackend({ kind: "sqlite", dir, sync: false });

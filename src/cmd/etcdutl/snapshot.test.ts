@@ -226,7 +226,13 @@ describe("etcdutl snapshot restore", () => {
       walDir,
     );
     assert.equal(status, 0, err);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["id", "lock", "snap", "store"]);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), [
+      "history.json",
+      "id",
+      "lock",
+      "snap",
+      "store",
+    ]);
     assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
   });
 

@@ -204,9 +204,12 @@ describe("utl check", () => {
     assert.equal(busy.status, 1);
     assert.match(busy.err, /^Error: the directory .* is in use by another server\n$/);
     const none = await utl("check", "--data-dir", join(root, "none"));
-    assert.deepEqual([none.status, none.out], [1, ""]);
+    assert.deepEqual(
+      [none.status, none.out],
+      [1, `start: create: ${join(root, "none", "member")} has no data\n`],
+    );
     assert.match(none.err, /^Error: stat .*store\.db: no such file or directory\n$/);
-    assert.match((await utl("check")).err, /^Error: required flag\(s\) "data-dir" not set\nUsage:/);
+    assert.match((await utl("check")).err, /^Error: check requires --data-dir or --config-file\n$/);
   });
 });
 

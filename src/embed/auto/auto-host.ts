@@ -1,6 +1,7 @@
 /** Runs the state machine of `--initial-cluster-state auto` on a real data directory and network. */
+
 import { randomBytes } from "node:crypto";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { handleStatus } from "../../api/peer/handlers/join.ts";
 import { statusPath } from "../../api/peer/join-messages.ts";
 import { PeerServer } from "../../api/peer/peer-server.ts";
@@ -15,11 +16,14 @@ import {
   type AutoStart,
   runAutoBootstrap,
 } from "../../replication/raft/auto/auto-bootstrap.ts";
-import { memoryRecord, RecordFile } from "../../replication/raft/auto/bootstrap-record.ts";
+import { memoryRecord, recordFile } from "../../replication/raft/auto/bootstrap-record.ts";
 import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.ts";
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
-import { type DataDir, isEmptyData, openData } from "../../server/datadir/open-data.ts";
+import { fixturesDirOf, memberDirOf, names } from "../../server/datadir/layout.ts";
+import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
+import { planRecovery } from "../../server/datadir/plan-start.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
 import { peerHostCheck } from "../peer-hosts.ts";
@@ -27,7 +31,6 @@ import { finderOf } from "../peer-port.ts";
 import { settingsOf } from "../settings.ts";
 import { openStartupProbes } from "../startup-probes.ts";
 import { openPeerTls } from "../tls.ts";
-import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
 
 /**
  * Resolves with the result of `start`, which takes ownership of the data directory. If `start` rejects because the data is
@@ -54,34 +57,38 @@ export async function startAuto<T>(
       urlsByName: hrefs(parseInitialCluster(config.initialCluster)),
       token: config.initialClusterToken,
     },
-    replacesData: config.replaceCorruptData,
-    forceNewCluster: config.forceNewCluster,
+    replacesData: planRecovery(config) === "rejoin",
     record:
       config.storageBackend === "memory"
         ? memoryRecord(createNonce())
-        : new RecordFile(() => nodeDisk, join(resolve(config.dataDir), "member"), createNonce),
+        : recordFile(
+            () => nodeDisk,
+            memberDirOf(resolve(config.dataDir)),
+            names.bootstrapRecord,
+            createNonce,
+          ),
     clock: systemClock,
     logger: log,
     isStopped: () => signal?.aborted === true,
     restorer,
-    open: () => openData(config, logger),
-    isEmpty: async (data) => isEmptyData(data),
-    close: (data) => data.close(),
+    open: () => openExistingData(config, logger),
     prepareReplacement: () => checkDiskSpaceForSnapshot(config),
     quarantine: async () =>
       log.warn("quarantined the old data", { dirs: await quarantineDataDir(config, new Date()) }),
     listen: () => openBootstrapListener(config, logger),
     discover: () => discover(config, logger),
-    start,
+    start: async (data, auto) => start(data ?? (await openData(config, logger)), auto),
   };
   const started = await runAutoBootstrap(host, restartCause);
   if (started === undefined) throw signal!.reason;
+  // The other files show the same, so a full disk need not stop the member.
+  if (!(await host.record.read())?.hasRun) await host.record.update({ hasRun: true }).catch(() => {});
   return started;
 }
 
 async function discover(config: Config, logger: Logger): ReturnType<AutoHost<unknown, unknown>["discover"]> {
   const urlsByName = hrefs(await initialClusterOf(config, logger));
-  const tls = await openPeerTls(config, logger, join(resolve(config.dataDir), "fixtures"));
+  const tls = await openPeerTls(config, logger, fixturesDirOf(config));
   const client = finderOf({ config, logger, tls, localAddress: localAddressOf(config, logger) });
   const joinExisting = async (peerUrls: readonly string[]) => {
     const { id, localId, members } = await joinCluster({
@@ -131,7 +138,7 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
       exchange.sendError(503, "this member has not joined a cluster yet");
     },
   });
-  const tls = await openPeerTls(config, logger, join(resolve(config.dataDir), "fixtures"));
+  const tls = await openPeerTls(config, logger, fixturesDirOf(config));
   await server.listenAll(
     config.listenPeerUrls.map(({ href }) => href),
     tls,

@@ -12,7 +12,6 @@ import { finish } from "../../lib/steps.ts";
 import type { RaftConfig } from "../../raft/config.ts";
 import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
-import type { Lessor } from "../../state/lease/lessor.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { computeClusterId, formatId, type Member } from "../../state/membership/member.ts";
@@ -20,11 +19,13 @@ import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { OpenedWal } from "../../storage/wal/open.ts";
 import type { WalFiles } from "../../storage/wal/salvage.ts";
+import { replaceWal } from "../../storage/wal/salvage.ts";
 import type { Wal, WalBatch, WalContents } from "../../storage/wal/wal.ts";
 import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
+import { type BreakOptions, breakHistory } from "./break-history.ts";
 import { forceNewCluster, membersAfter } from "./force-new-cluster.ts";
 import type { Identity } from "./identity.ts";
 import {
@@ -36,10 +37,10 @@ import {
 } from "./join-cluster.ts";
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
-import { reconcile } from "./reconcile.ts";
+import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
 import { deleteRecord } from "./witness/witness.ts";
 
-export interface RaftBootstrapOptions extends RaftEnvironment {
+export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
   readonly stores: BackendPair;
   /** Whether a WAL exists, or is known to have existed in `walFiles`. */
@@ -53,7 +54,11 @@ export interface RaftBootstrapOptions extends RaftEnvironment {
   /** This member's identity, if already resolved. Otherwise it is derived from the settings below. */
   readonly identity?: Identity | undefined;
   /** Called before Raft starts on existing data. Rejects to prevent the start. */
-  readonly validate?: ((local: LocalState) => Promise<void>) | undefined;
+  readonly validate?: ((local: LocalState, isForced: boolean) => Promise<void>) | undefined;
+  /** Called next, if no peer can correct the data. Rejects to prevent the start. */
+  readonly checkBackup?: ((data: VoterData) => Promise<BackupCheck>) | undefined;
+  /** Called before the first and after the last write of a forced start. */
+  readonly onForce?: ((state: "forcing" | "forced") => Promise<void>) | undefined;
   /** Returns the validated `--initial-cluster`: peer URLs by member name. Called only if the WAL is empty. */
   readonly initialCluster: () => Promise<ReadonlyMap<string, readonly string[]>>;
   readonly initialClusterToken: string;
@@ -72,6 +77,24 @@ export interface RaftBootstrapOptions extends RaftEnvironment {
 
   /** Overrides the construction of the Raft node, for tests. */
   readonly createNode?: (config: RaftConfig, start: RaftStart) => RawNode;
+}
+
+/** The data of a sole or forced voter. */
+export interface VoterData {
+  /** The last entry, and an upper bound of the revision after it. */
+  readonly index: number;
+  readonly term: number;
+  readonly revision: number;
+  readonly appliedRevision: number;
+  readonly clusterId: ClusterId;
+  readonly memberNames: readonly string[];
+  readonly isForced: boolean;
+  readonly hasRemovedMembers: boolean;
+}
+
+export interface BackupCheck extends BreakOptions {
+  /** The backup has revisions that the member would otherwise issue again. */
+  readonly mustBreak?: boolean;
 }
 
 /** What was found in the data directory. */
@@ -98,54 +121,102 @@ export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<Raft
   const hasData = hasWal || appliedIndex > 0;
   if (hasData && !hasWal && !forceNewCluster) throw missingWalError(options.stores.displayName);
   const fresh = hasData ? undefined : (options.identity ?? (await identityFromFlags(options)));
-  const opened = fresh
+  let opened = fresh
     ? await options.openWal(metadataOf(fresh), appliedIndex)
     : await reconcile({ ...options, name: settings.name, onLoss: () => metrics.walLosses.inc() });
   try {
-    return await bootstrapWith(opened, fresh, options);
+    let loaded = await load(opened, options);
+    const check = fresh ? undefined : await checkData(loaded, options);
+    if (check && (forceNewCluster || check.mustBreak)) {
+      await startEpoch(loaded, { ...options, ...check });
+      opened = await options.openWal(opened.contents.metadata, options.stores.current.position.appliedIndex);
+      loaded = await load(opened, options);
+    }
+    if (forceNewCluster) await options.onForce?.("forced");
+    return await bootstrapWith(loaded, fresh, options);
   } catch (error) {
     await opened.wal.close().catch(() => {});
     throw error;
   }
 }
 
-/** `fresh` is the identity of a member whose WAL was just created. */
-async function bootstrapWith(
-  { wal, contents: stored }: OpenedWal,
-  fresh: Identity | undefined,
-  options: RaftBootstrapOptions,
-): Promise<RaftMember> {
-  const { settings, clock, logger, stores } = options;
-  const backend = stores.current;
-  const contents = { ...stored };
+interface Loaded {
+  readonly wal: Wal;
+  /** Has only the entries that the store lacks. */
+  contents: WalContents;
+  readonly state: LoadedState;
+  /**
+   * The process may have crashed after creating the WAL but before its first batch was complete. A partial first batch is ignored,
+   * unless it is the snapshot record of a leader's snapshot, which is valid on its own.
+   */
+  readonly isFirst: boolean;
+}
+
+async function load({ wal, contents }: OpenedWal, options: RaftBootstrapOptions): Promise<Loaded> {
+  const backend = options.stores.current;
+  const { appliedIndex } = backend.position;
   const { nodeId: localId, clusterId } = decodeLogMetadata(contents.metadata);
-  const state = await loadConfirmed(backend, clock, () =>
+  const state = await loadConfirmed(backend, options.clock, () =>
     openState(backend, { ...options, clusterId, localId }),
   );
-  const { cluster, lessor, store, confState } = state;
+  // If the store was just switched, the WAL was read from the old store's lower applied index.
+  const entries = contents.entries.filter(({ index }) => index > appliedIndex);
+  return {
+    wal,
+    contents: { ...contents, entries },
+    state,
+    isFirst: contents.hardState === undefined && appliedIndex === 0,
+  };
+}
+
+/** Compares existing data with the peers, and then with the backup. Resolves with undefined if the peers decide what it lacks. */
+async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise<BackupCheck | undefined> {
+  const { wal, contents, state } = loaded;
+  const { cluster, confState } = state;
+  const { forceNewCluster: isForced } = options;
+  const { position } = options.stores.current;
   const markRecovering = async () => {
     if (contents.hardState === undefined)
       throw new LostDataError("the disk was rolled back to before its first write");
-    contents.hardState = { ...contents.hardState, isRecovering: true };
-    await save(wal, { entries: [], hardState: contents.hardState, mustSync: true });
+    const hardState: HardState = { ...contents.hardState, isRecovering: true };
+    loaded.contents = { ...contents, hardState };
+    await save(wal, { entries: [], hardState, mustSync: true });
   };
-  if (!fresh)
-    await options.validate?.({
-      ...localStateOf(cluster, contents, backend.position.appliedIndex),
-      markRecovering,
-    });
-  if (settings.auto && !options.forceNewCluster) checkNotRemoved(cluster);
+  const local = { ...localStateOf(cluster, contents, position), markRecovering };
+  await options.validate?.(local, isForced);
+  if (options.settings.auto && !isForced) checkNotRemoved(cluster);
+  const { voters } = membersAfter(confState, contents.entries);
+  if (loaded.isFirst || !(isForced || (voters.size === 1 && voters.has(cluster.localId)))) return undefined;
+  const { last, revisionMax: revision, hasRemovedMembers } = local;
+  const memberNames = cluster.members().map(({ name }) => name);
+  const data = {
+    ...last,
+    revision,
+    appliedRevision: position.revision,
+    clusterId: cluster.id,
+    memberNames,
+    isForced,
+    hasRemovedMembers,
+  };
+  return (await options.checkBackup?.(data)) ?? {};
+}
 
-  // The process may have crashed after creating the WAL but before its first batch was complete. A partial
-  // first batch is ignored, unless it is the snapshot record of a leader's snapshot, which is valid on its
-  // own.
-  const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
+/** `fresh` is the identity of a member whose WAL was just created. */
+async function bootstrapWith(
+  { wal, contents, state, isFirst }: Loaded,
+  fresh: Identity | undefined,
+  options: RaftBootstrapOptions,
+): Promise<RaftMember> {
+  const { logger } = options;
+  const backend = options.stores.current;
+  const { cluster, store, confState } = state;
+  const { localId } = cluster;
   const identity =
     fresh ?? (isFirst ? await resumeInterruptedBootstrap(options, localId, cluster.id) : undefined);
   await options.beforeStart?.({ state, identity, lastIndex: contents.lastIndex });
   const start = identity
     ? await firstStart(wal, identity.initialMembers)
-    : await restart(options, { wal, contents, backend, lessor, confState, localId });
+    : restart(backend, contents, confState);
   logger.info(isFirst ? "starting local member" : "restarting local member", {
     "local-member-id": formatId(localId),
     "cluster-id": formatId(cluster.id),
@@ -277,36 +348,61 @@ async function firstStart(wal: Wal, bootstrapMembers: readonly Member[]): Promis
   return { ...freshStart, hardState, entries };
 }
 
-interface RecoveredState {
-  readonly wal: Wal;
-  readonly contents: WalContents;
-  readonly backend: Backend;
-  readonly lessor: Lessor;
-  readonly confState: ConfState;
-  readonly localId: MemberId;
+function restart(
+  { position }: Backend,
+  { hardState, entries }: WalContents,
+  confState: ConfState,
+): RaftStart {
+  const snapshot = position.appliedIndex === 0 ? undefined : { ...appliedPosition(position), confState };
+  return { snapshot, applied: position.appliedIndex, confState, hardState, entries };
 }
 
-async function restart(options: RaftBootstrapOptions, recovered: RecoveredState): Promise<RaftStart> {
-  const { wal, contents, backend, confState, localId } = recovered;
-  const { appliedIndex, appliedTerm } = backend.position;
-  // If the store was just switched, the WAL was read from the old store's lower applied index.
-  const unapplied = contents.entries.filter(({ index }) => index > appliedIndex);
-  const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };
-  const start = { snapshot, applied: appliedIndex, confState };
-  if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: unapplied };
+/** Appends the entries that remove all peers, and returns the unapplied entries and the hard state. */
+async function removePeers({ wal, contents, state }: Loaded, options: RaftBootstrapOptions) {
+  const { hardState, entries } = contents;
+  const { confState, cluster, lessor } = state;
+  await options.onForce?.("forcing");
   // Otherwise the witness could elect the former peer too.
-  const witnessId = [...membersAfter(confState, unapplied).voters].find(isWitnessId);
+  const witnessId = [...membersAfter(confState, entries).voters].find(isWitnessId);
   if (witnessId !== undefined) await deleteRecord(options, witnessId);
-  const { hardState } = contents;
-  const agedLeases = finish(recovered.lessor.listCheckpointed());
-  const forced = forceNewCluster({ ...start, localId, hardState, entries: unapplied, agedLeases });
+  const applied = options.stores.current.position.appliedIndex;
+  const agedLeases = finish(lessor.listCheckpointed());
+  const forced = forceNewCluster({
+    applied,
+    confState,
+    localId: cluster.localId,
+    hardState,
+    entries,
+    agedLeases,
+  });
   options.logger.info("forcing restart member", {
-    "local-member-id": formatId(localId),
+    "local-member-id": formatId(cluster.localId),
     "wal-commit-index": hardState?.commit ?? 0,
     "commit-index": forced.hardState.commit,
   });
+  // If the database turns out to be corrupt, `utl repair` then finds a single member.
   await save(wal, { entries: forced.added, hardState: forced.hardState, mustSync: true });
-  return { ...start, hardState: forced.hardState, entries: forced.entries };
+  return forced;
+}
+
+/** Applies the rest of the log, breaks the history, and replaces the WAL, which it closes. */
+async function startEpoch(loaded: Loaded, options: RaftBootstrapOptions & BreakOptions): Promise<void> {
+  const { clock, logger, walFiles } = options;
+  const backend = options.stores.current;
+  const { metadata, lastIndex } = loaded.contents;
+  const { entries, hardState } = options.forceNewCluster
+    ? await removePeers(loaded, options)
+    : loaded.contents;
+  await loaded.wal.close();
+  await (await import("./replay.ts")).replayAll({ backend, clock, logger }, entries);
+  const { revision } = backend.position;
+  const log = { hardState, entries: [], last: appliedPosition(backend.position) };
+  await breakHistory(backend, termOf(log), options, lastIndex);
+  await replaceWal(walFiles!, replacementOf(backend, log, metadata));
+  logger.warn("raised the revision, because clients may have seen writes that this data lacks", {
+    "revision-before": revision,
+    "revision-after": backend.position.revision,
+  });
 }
 
 /**

@@ -374,6 +374,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       hasLeader: node.leader !== noMember,
       leaderId: node.leader,
       last: { term: node.lastTerm, index: node.lastIndex },
+      lastBreak: cluster.lastBreak,
       decision: settings.auto.decision,
       caller: {
         isRemoved: cluster.isRemoved(caller),

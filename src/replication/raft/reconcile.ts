@@ -4,16 +4,19 @@
  */
 
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
-import { emptyConfState, type HardState, type LogPosition } from "../../codec/raftpb/entry.ts";
-import { noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import {
+  type ConfState,
+  emptyConfState,
+  type HardState,
+  type LogPosition,
+} from "../../codec/raftpb/entry.ts";
+import { noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
 import { membershipBuckets } from "../../state/membership/cluster.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { computeClusterId, memberFromRow } from "../../state/membership/member.ts";
-import { jumpRevisions } from "../../state/mvcc/types.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
-import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
 import { type OpenedWal, walExists } from "../../storage/wal/open.ts";
 import {
@@ -26,9 +29,10 @@ import {
 } from "../../storage/wal/salvage.ts";
 import { type WalContents, WalCorruptError } from "../../storage/wal/wal.ts";
 import { sha1 } from "../initial-members.ts";
+import { type BreakOptions, breakHistory } from "./break-history.ts";
 import { membersAfter } from "./force-new-cluster.ts";
 
-export interface ReconcileOptions {
+export interface ReconcileOptions extends Pick<BreakOptions, "onBreak"> {
   readonly stores: BackendPair;
   /** Undefined for a WAL in memory. */
   readonly walFiles?: WalFiles | undefined;
@@ -42,7 +46,8 @@ export interface ReconcileOptions {
   readonly onLoss?: () => void;
 }
 
-const otherWaysOut = "restore a backup, or replace this member if its cluster has a quorum";
+const otherWaysOut =
+  "move the data directory aside, and then restore a backup, or replace this member if its cluster has a quorum";
 const lastResort = "--force-new-cluster starts a single-member cluster with what is left";
 
 /**
@@ -100,33 +105,66 @@ async function switchStores({ stores, logger }: ReconcileOptions): Promise<void>
   await stores.removeOld();
 }
 
-async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void> {
-  const { stores, logger, forceNewCluster } = options;
-  const backend = stores.current;
-  const { appliedIndex, revision } = backend.position;
-  const log = await salvageWal(files, appliedPosition(backend.position));
-  const metadata = log.metadata ?? deriveMetadata(backend, forceNewCluster ? options.name : undefined);
-  const { voters } = membersAfter(storedConfState(backend) ?? emptyConfState, log.entries);
-  const problem = `${describeLoss(log, files.dir)}; ${stores.displayName} has revision ${revision} (entry ${appliedIndex})`;
+/** A database, and what is left of a WAL that may not continue it. */
+export interface Remains {
+  readonly database: string;
+  readonly position: Pick<BackendPosition, "appliedIndex" | "revision">;
+  readonly confState: ConfState | undefined;
+  readonly walDir: string;
+  readonly log: SalvagedLog;
+  /** From the WAL, or else derived from the database. */
+  readonly metadata: Uint8Array | undefined;
+  readonly isForced: boolean;
+}
+
+/**
+ * "keep" loses nothing, "break" continues from the database, and "recover" gets the lost entries from the peers. Pure.
+ * @throws LostDataError if an operator or the peers must supply the data.
+ */
+export function planSalvage({ database, position, confState, walDir, log, metadata, isForced }: Remains) {
+  const { appliedIndex, revision } = position;
+  const { voters } = membersAfter(confState ?? emptyConfState, log.entries);
+  const problem = `${describeLoss(log, walDir)}; ${database} has revision ${revision} (entry ${appliedIndex})`;
   const reject = (remedy: string) => new LostDataError(`${problem}. ${remedy}`);
   if (voters.size === 0) throw reject(`Neither has the cluster's membership: ${otherWaysOut}`);
   if (metadata === undefined) throw reject(`The member's ID is unknown: ${otherWaysOut}. ${lastResort}`);
-  if (log.isComplete) {
-    await replaceWal(files, replacementOf(backend, log, metadata));
-    logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
-    return;
-  }
   const isSoleVoter = voters.size === 1 && voters.has(decodeLogMetadata(metadata).nodeId);
+  const plan = (action: "keep" | "break" | "recover") => ({ action, problem, metadata, isSoleVoter });
+  if (log.isComplete) return plan("keep");
   // Discarding writes that are known to exist is the operator's decision, unless peers can supply them.
   const lacksNothingKnown = log.endIndex < appliedIndex || (log.endIndex === appliedIndex && !log.corruption);
-  if (isSoleVoter && !lacksNothingKnown && !forceNewCluster)
+  if (isSoleVoter && !lacksNothingKnown && !isForced)
     throw reject(
       `Restore a backup, or run \`etclite utl repair\` to continue without the lost writes. ${lastResort}`,
     );
-  if (log.snapshotIndex > log.last.index && !forceNewCluster)
+  if (log.snapshotIndex > log.last.index && !isForced)
     throw reject(`The database has lost synced writes: ${otherWaysOut}. ${lastResort}`);
-  if (isSoleVoter && log.entries.length === 0) {
-    await skipLostWrites(backend, termOf(log));
+  // A forced start breaks the history later, after it has applied the remaining entries.
+  return plan(isSoleVoter && log.entries.length === 0 ? "break" : "recover");
+}
+
+async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void> {
+  const { stores, logger, forceNewCluster: isForced } = options;
+  const backend = stores.current;
+  const { position } = backend;
+  const { revision } = position;
+  const log = await salvageWal(files, appliedPosition(position));
+  const { action, problem, metadata } = planSalvage({
+    ...{
+      database: stores.displayName,
+      position,
+      confState: storedConfState(backend),
+      walDir: files.dir,
+      log,
+      isForced,
+    },
+    metadata: log.metadata ?? deriveMetadata(backend, isForced ? options.name : undefined),
+  });
+  if (action === "keep") {
+    await replaceWal(files, replacementOf(backend, log, metadata));
+    logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
+  } else if (action === "break") {
+    await breakHistory(backend, termOf(log), options);
     await replaceWal(files, replacementOf(backend, log, metadata));
     logger.warn(`continuing from the database; any writes after revision ${revision} are lost`, {
       problem,
@@ -157,27 +195,13 @@ export function describeLoss({ metadata, corruption, endIndex, last }: SalvagedL
 }
 
 /** The highest term that the member is known to have reached. */
-export const termOf = ({ hardState, last }: SalvagedLog): Term =>
+export const termOf = ({ hardState, last }: Pick<SalvagedLog, "hardState" | "last">): Term =>
   Math.max(hardState?.term ?? 0, last.term) as Term;
-
-/**
- * Durably moves the revision and the index of a sole voter's database far ahead, so that neither is used twice. Clients may
- * have seen later revisions, and learners and the backup later entries. Both then start again from a snapshot.
- */
-export async function skipLostWrites(backend: Backend, term: Term): Promise<void> {
-  const { position } = backend;
-  const revision = (position.revision + jumpRevisions) as Revision;
-  const appliedIndex = (position.appliedIndex + jumpRevisions) as RaftIndex;
-  // As an import, the marker may follow one from an earlier jump or a restore.
-  const rows = { versions: [bumpedTo(revision)], meta: [], isImport: true };
-  await backend.write({ ...position, appliedIndex, appliedTerm: term, revision, ...rows });
-  await backend.sync();
-}
 
 /** The WAL that continues `backend` with what it lacks of `log`. */
 export function replacementOf(
   backend: Backend,
-  log: SalvagedLog,
+  log: Pick<SalvagedLog, "hardState" | "last" | "entries">,
   metadata: Uint8Array,
   extra?: Pick<HardState, "isRecovering">,
 ): ReplacementLog {
@@ -198,7 +222,7 @@ export function replacementOf(
  * Returns WAL metadata for the only member in `backend`, or else for the one called `name`. The cluster ID is derived from the
  * members, so it changes if they have changed since the bootstrap.
  */
-export function deriveMetadata(backend: Backend, name?: string): Uint8Array | undefined {
+export function deriveMetadata(backend: Pick<Backend, "meta">, name?: string): Uint8Array | undefined {
   const rows = backend.meta(membershipBuckets.members, undefined, Number.MAX_SAFE_INTEGER);
   const members = rows.map(({ key, value }) => memberFromRow(key, value));
   const local = members.find((member) => members.length === 1 || member.name === name);

@@ -172,3 +172,20 @@ export class Replay implements EntrySource {
     this.#wait?.reject(this.#failure);
   }
 }
+
+/** Applies the rest of a member's own WAL, except for the entries that it has rejected. @throws as `Replay.apply` does. */
+export async function replayAll(options: ReplayOptions, entries: readonly Entry[]): Promise<void> {
+  const records = options.backend.corruptionJournal?.records ?? [];
+  const rejected = new Set<number>(
+    records.flatMap((record) => (record.event === "rejected" ? record.index : [])),
+  );
+  const replay = new Replay(options);
+  try {
+    for (const entry of entries)
+      await replay.apply(rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry);
+  } catch (error) {
+    await replay.abandon();
+    throw error;
+  }
+  await replay.finish();
+}

@@ -22,8 +22,8 @@ import { openBackend } from "../../storage/backend/open.ts";
 import { databaseBytes } from "../../storage/bbolt/testing/random-database.ts";
 import { openWal } from "../../storage/wal/open.ts";
 import { adoptEtcdDataDir } from "./adopt-etcd.ts";
-import { resolveDataPaths } from "./data-paths.ts";
 import { isEtcdMember } from "./etcd-guard-file.ts";
+import { resolveDataPaths } from "./layout.ts";
 import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-adopt-"));

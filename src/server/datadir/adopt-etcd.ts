@@ -1,6 +1,6 @@
 /**
  * Converts an etcd data directory in place when a server starts on it. etcd's files are not moved, because
- * its directories may be symlinks or mount points. etclite's files are created next to them (data-paths.ts),
+ * its directories may be symlinks or mount points. etclite's files are created next to them (layout.ts),
  * and etcd's database is then renamed.
  *
  * member/snap/db             etcd's database   ->  db.etcd
@@ -10,15 +10,16 @@
  * Renaming the guard file to `db` is the commit point. A crash before it leaves files that etcd ignores and
  * the next start removes. A crash after it leaves a complete conversion.
  */
+
 import { link, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { isFileLocked } from "../../lib/runtime/file-lock.ts";
-import { etcliteSubdir, resolveDataPaths } from "./data-paths.ts";
 import {
   databaseIn,
+  etcdWalIn,
   importMarker,
   isBeingAdopted,
   isEtcdMember,
@@ -27,7 +28,7 @@ import {
 } from "./etcd-guard-file.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
 import { checkDiskSpaceForImport } from "./import-space.ts";
-import { idFileOfWal } from "./wal-binding.ts";
+import { etcliteSubdir, memberDirOf, names, resolveDataPaths } from "./layout.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;
@@ -47,26 +48,26 @@ export async function adoptEtcdDataDir(
   walDir: string | undefined,
   logger: Logger,
 ): Promise<void> {
-  const member = join(dataDir, "member");
+  const member = memberDirOf(dataDir);
   const { stores, log } = await resolveDataPaths(dataDir, walDir);
   const takeover: Takeover = {
-    from: { member, wal: walDir ?? join(member, "wal") },
+    from: { member, wal: walDir ?? etcdWalIn(member) },
     stores,
     // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
     log: walDir === undefined ? log : etcliteSubdir(walDir),
   };
   if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
   if (!(await isEtcdMember(member))) return;
-  const hasEtcliteData = (await exists(join(stores, "store"))) || (await exists(takeover.log));
+  const hasEtcliteData = (await exists(join(stores, names.database))) || (await exists(takeover.log));
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
-  const from = hasEtcliteData && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
+  const from = hasEtcliteData && log === walDir ? { member, wal: etcdWalIn(member) } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
     logger.info("moved aside the database of an incomplete etcd bootstrap", { path });
   } else if (hasEtcliteData) {
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(
-      `${member} contains data of both etclite (${join(stores, "store")}, ${log}) and etcd ` +
+      `${member} contains data of both etclite (${join(stores, names.database)}, ${log}) and etcd ` +
         `(${databaseIn(member)}, ${from.wal}): move away the data that should not be used`,
     );
   } else await takeOver(takeover, logger);
@@ -75,7 +76,7 @@ export async function adoptEtcdDataDir(
 async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
   const { from, stores, log } = takeover;
   const database = databaseIn(from.member);
-  const store = join(stores, "store");
+  const store = join(stores, names.database);
   await checkDiskSpaceForImport({ database, store, log });
   let preserved: string;
   try {
@@ -104,10 +105,10 @@ async function finalizeTakeover({ from: { member }, stores, log }: Takeover): Pr
   // Without hard links, `db` is briefly absent between two renames. The import is complete at that point.
   const isCommitted = (await exists(database)) ? !(await isEtcdMember(member)) : await exists(guardFile);
   if (!isCommitted) {
-    for (const path of [log, stores === member ? join(stores, "store") : stores, guardFile]) {
+    for (const path of [log, stores === member ? join(stores, names.database) : stores, guardFile]) {
       if (!(await exists(path))) continue;
       // A server has used this WAL, so it is not the leftover of an import: another data directory shares --wal-dir.
-      if (path === log && (await exists(idFileOfWal(log)))) continue;
+      if (path === log && (await exists(join(log, names.walId)))) continue;
       await rm(path, { recursive: true, force: true });
       // Sync before removing the marker. Without the marker, leftovers would be mistaken for valid etclite
       // data.

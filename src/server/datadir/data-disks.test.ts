@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { preallocate } from "../../lib/runtime/preallocate.ts";
-import { dataDisksOf, reserveName } from "./data-disks.ts";
+import { dataDisksOf } from "./data-disks.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-disks-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -26,7 +26,7 @@ describe("a data disk", () => {
     assert.ok(disk.reserveBytes > 0 && disk.reserveBytes <= 64 * MiB);
     assert.equal(await disk.reservedBytes(), undefined);
     assert.equal(await disk.createReserve(running), true);
-    const path = join(dir, reserveName);
+    const path = join(dir, "reserve");
     assert.ok(takenBytes(path) >= disk.reserveBytes, `${takenBytes(path)} bytes`);
     assert.equal(await disk.reservedBytes(), disk.reserveBytes);
     await disk.shrinkReserve(MiB);
@@ -40,7 +40,7 @@ describe("a data disk", () => {
 
   it("does not count a sparse file as a reserve", { timeout: 60_000 }, async () => {
     const [disk] = await dataDisksOf({ stores: dir, log: dir });
-    const path = join(dir, reserveName);
+    const path = join(dir, "reserve");
     writeFileSync(path, "");
     truncateSync(path, disk!.reserveBytes);
     const isHole = takenBytes(path) === 0;

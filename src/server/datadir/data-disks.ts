@@ -2,15 +2,15 @@
  * The disks that hold a data directory. Each has a `reserve` file, next to the backend or the WAL, that is
  * released when the disk fills up.
  */
+
 import { rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { diskSpace } from "../../lib/runtime/disk-space.ts";
 import { existingDir } from "../../lib/runtime/exists.ts";
 import { preallocate } from "../../lib/runtime/preallocate.ts";
 import type { DataDisk } from "../../state/store/disk-space-monitor.ts";
-import type { DataPaths } from "./data-paths.ts";
-
-export const reserveName = "reserve";
+import type { DataPaths } from "./layout.ts";
+import { names } from "./layout.ts";
 
 /** Enough to flush in-memory state and checkpoint SQLite's WAL. */
 const reserveBytesMax = 64 * 1024 * 1024;
@@ -25,7 +25,7 @@ export async function dataDisksOf({ stores, log }: DataPaths): Promise<DataDisk[
 }
 
 async function openDisk(dir: string): Promise<DataDisk> {
-  const path = join(dir, reserveName);
+  const path = join(dir, names.reserve);
   const tempPath = `${path}.tmp`;
   const { totalBytes } = (await diskSpace(dir).catch(() => undefined)) ?? {
     totalBytes: Number.POSITIVE_INFINITY,

@@ -29,8 +29,12 @@ WAL is the subdirectory "etclite" there), rename db.etcd to db, and start etcd a
 /** Larger than any guard file and smaller than any database, which has at least four pages. */
 const guardBytesMax = 8192;
 
+/** Return etcd's directories in a `member` directory. */
+export const snapDirIn = (member: string): string => join(member, "snap");
+export const etcdWalIn = (member: string): string => join(member, "wal");
+
 /** Returns the path of etcd's database, which is also the path of the guard file. */
-export const databaseIn = (member: string): string => join(member, "snap", "db");
+export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
 
 /** Returns true if this `member` directory contains an etcd database. */
 export async function isEtcdMember(member: string): Promise<boolean> {
@@ -70,9 +74,9 @@ async function readHead(path: string, length: number): Promise<Uint8Array> {
 export async function writeEtcdGuardFile(member: string, text = guardText): Promise<void> {
   const path = databaseIn(member);
   if ((await exists(path)) && Buffer.compare(await readHead(path, guardBytesMax), text) === 0) return;
-  await nodeDisk.makeDir(join(member, "snap"));
+  await nodeDisk.makeDir(snapDirIn(member));
   await nodeDisk.rename(await writeTempGuardFile(path, text), path);
-  await nodeDisk.syncDir(join(member, "snap"));
+  await nodeDisk.syncDir(snapDirIn(member));
 }
 
 /** Returns the temporary path of the guard file before it replaces the database. */

@@ -2,12 +2,12 @@
  * Converts a data directory to etcd's format: the backend becomes the bbolt database, and the entries that it has not applied
  * become etcd's WAL. The member keeps its identity.
  */
+
 import { chmod, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
 import { isWitnessId, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { missingWalError } from "../../lib/lost-data-error.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
@@ -26,12 +26,12 @@ import { planDatabase } from "../../storage/bbolt/plan-database.ts";
 import { writeDatabase } from "../../storage/bbolt/write-database.ts";
 import { writeSnapshotFile } from "../../storage/etcd-wal/snapshot-file.ts";
 import { writeEtcdLog } from "../../storage/etcd-wal/write-log.ts";
-import { openWal, walExists } from "../../storage/wal/open.ts";
+import { openWal } from "../../storage/wal/open.ts";
 import type { WalContents } from "../../storage/wal/wal.ts";
-import { databaseIn, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
-import { lockStopped } from "./open-stopped.ts";
-import { clearStagingDir, lockStagingDir, stagingDirOf } from "./staging.ts";
-import { isWalBound, verifyWalBinding } from "./wal-binding.ts";
+import { databaseIn, etcdWalIn, isEtcdMember, snapDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { memberDirOf, names, stagingDirOf } from "./layout.ts";
+import { lockStopped, requireOwnWal } from "./open-stopped.ts";
+import { clearStagingDir, lockStagingDir } from "./staging.ts";
 
 export interface ExportOptions {
   /** etclite's data directory. Its server must be stopped. */
@@ -55,27 +55,25 @@ const incompleteNotice = new TextEncoder().encode(
 
 /** Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's data. */
 export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logger: Logger): Promise<void> {
-  const [member, staging] = [join(to, "member"), stagingDirOf(to, "export")];
+  const [member, staging] = [memberDirOf(to), stagingDirOf(to, "export")];
   const isRetry =
-    (await exists(staging)) && !(await isEtcdMember(member)) && !(await exists(join(member, "lock")));
+    (await exists(staging)) && !(await isEtcdMember(member)) && !(await exists(join(member, names.lock)));
   if (!isRetry && (await exists(member))) throw new Error(`${member} exists already`);
   const source = await lockStopped(dataDir, walDir, undefined);
   try {
-    if (source.isCache) {
+    if (source.found.isCache) {
       throw new Error(
         `${dataDir} is the cache of a shared log, and may lack its latest writes: run \`etcdctl snapshot save\` on a ` +
           "running member, and restore that file with etcdutl",
       );
     }
-    await verifyWalBinding(source.paths);
-    if (!(await walExists(source.paths.log)) && !(await isWalBound(source.paths)))
-      throw missingWalError(dataDir, source.paths.log);
+    requireOwnWal(source);
     const lock = await lockStagingDir(to, "export");
     try {
       await writeEtcdGuardFile(member, incompleteNotice);
       await clearStagingDir(staging);
-      await rm(join(member, "wal"), { recursive: true, force: true });
-      const { revision, appliedIndex } = await convert(source.store, source.paths.log, staging, logger);
+      await rm(etcdWalIn(member), { recursive: true, force: true });
+      const { revision, appliedIndex } = await convert(source.store, source.found.log, staging, logger);
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
     } catch (error) {
@@ -115,7 +113,7 @@ async function convert(
           "start this one once with --force-new-cluster, and repeat the export",
       );
     }
-    const snap = join(staging, "snap");
+    const snap = snapDirIn(staging);
     await nodeDisk.makeDir(snap);
     const data = await writeFileOf(backend, join(snap, "db"));
     const { appliedIndex: index, appliedTerm: term } = backend.position;
@@ -123,7 +121,7 @@ async function convert(
     await writeSnapshotFile(nodeDisk, snap, { metadata: record, data });
     const hardState = contents.hardState;
     if (!hardState) throw new Error(`the WAL in ${log} has no hard state`);
-    await writeEtcdLog(nodeDisk, join(staging, "wal"), {
+    await writeEtcdLog(nodeDisk, etcdWalIn(staging), {
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
       snapshot: record,
@@ -137,14 +135,14 @@ async function convert(
 
 /** Moves the staged files into `to/member`. Replacing the notice with the database is the commit point. */
 async function publish(staging: string, to: string): Promise<void> {
-  const member = join(to, "member");
-  const snap = join(member, "snap");
+  const member = memberDirOf(to);
+  const snap = snapDirIn(member);
   for (const name of await nodeDisk.list(snap)) if (name !== "db") await nodeDisk.remove(join(snap, name));
-  for (const name of await nodeDisk.list(join(staging, "snap"))) {
-    if (name !== "db") await nodeDisk.rename(join(staging, "snap", name), join(snap, name));
+  for (const name of await nodeDisk.list(snapDirIn(staging))) {
+    if (name !== "db") await nodeDisk.rename(join(snapDirIn(staging), name), join(snap, name));
   }
-  await nodeDisk.rename(join(staging, "wal"), join(member, "wal"));
-  for (const path of [to, member, snap, join(member, "wal")]) await chmod(path, dirMode);
+  await nodeDisk.rename(etcdWalIn(staging), etcdWalIn(member));
+  for (const path of [to, member, snap, etcdWalIn(member)]) await chmod(path, dirMode);
   for (const path of [databaseIn(staging), member]) chownTreeToDirOwner(to, path);
   for (const path of [snap, member]) await nodeDisk.syncDir(path);
   await nodeDisk.rename(databaseIn(staging), databaseIn(member));

@@ -2,6 +2,7 @@
  * Manages the backend directories `store` and `store.2`. A leader's snapshot is installed into the unused
  * one, and the two then swap roles. A marker file exists next to a backend until it is complete.
  */
+
 import { rm, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { DiskFile } from "../../lib/disk.ts";
@@ -10,9 +11,7 @@ import { exists } from "../../lib/runtime/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { BackendClosedError } from "../../storage/backend/errors.ts";
-
-const names = ["store", "store.2"] as const;
-type Name = (typeof names)[number];
+import { databaseNames, incompleteMarker, names } from "./layout.ts";
 
 /**
  * Disk space that must remain free for the WAL and the store after a temporary file is written, in addition
@@ -21,7 +20,7 @@ type Name = (typeof names)[number];
 const spareBytesMax = 128 * 1024 * 1024;
 
 interface NamedBackend {
-  readonly name: Name;
+  readonly name: string;
   readonly backend: Backend;
 }
 
@@ -33,20 +32,20 @@ export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
 
 /** Opens the backends in `dir`, and removes any that is incomplete. */
 export async function openBackendPair(dir: string, open: OpenStore): Promise<FileBackendPair> {
-  const present: Name[] = [];
-  for (const name of names) {
-    if (await exists(incompleteMarker(dir, name))) await removeBackend(dir, name);
+  const present: string[] = [];
+  for (const name of databaseNames) {
+    if (await exists(incompleteMarker(join(dir, name)))) await removeBackend(dir, name);
     else if (await exists(join(dir, name))) present.push(name);
   }
-  if (present.length === 1 && present[0] === names[1]) {
+  if (present.length === 1 && present[0] === databaseNames[1]) {
     // Restore the usual name, where offline tools and operators expect the backend.
-    await nodeDisk.rename(join(dir, names[1]), join(dir, names[0]));
+    await nodeDisk.rename(join(dir, databaseNames[1]), join(dir, databaseNames[0]));
     await nodeDisk.syncDir(dir);
-    present[0] = names[0];
+    present[0] = databaseNames[0];
   }
   const opened: NamedBackend[] = [];
   try {
-    for (const name of present.length > 0 ? present : [names[0]]) {
+    for (const name of present.length > 0 ? present : [databaseNames[0]]) {
       opened.push({ name, backend: await open(join(dir, name), false) });
     }
   } catch (error) {
@@ -91,7 +90,7 @@ export class FileBackendPair implements BackendPair {
     await this.dropNext();
     this.#throwIfReleased();
     const name = this.#otherName;
-    await writeFile(incompleteMarker(this.#dir, name), "");
+    await writeFile(incompleteMarker(join(this.#dir, name)), "");
     await nodeDisk.syncDir(this.#dir);
     const backend = await this.#open(join(this.#dir, name), true);
     this.#next = { name, backend };
@@ -100,7 +99,7 @@ export class FileBackendPair implements BackendPair {
 
   async completeNext(): Promise<void> {
     this.#throwIfReleased();
-    await rm(incompleteMarker(this.#dir, this.#otherName), { force: true });
+    await rm(incompleteMarker(join(this.#dir, this.#otherName)), { force: true });
     await nodeDisk.syncDir(this.#dir);
     this.#complete = true;
   }
@@ -144,7 +143,7 @@ export class FileBackendPair implements BackendPair {
     const neededBytes = 2 * bytes + Math.min(spareBytesMax, Math.floor((blocks * bsize) / 8));
     if (bavail * bsize < neededBytes)
       throw new Error(`${neededBytes} bytes must be free, but only ${bavail * bsize} are`);
-    const path = join(this.#dir, "spool.tmp");
+    const path = join(this.#dir, names.spool);
     await rm(path, { force: true });
     const file = await nodeDisk.open(path, "create");
     // Unlink the open file, so that it cannot outlive the process.
@@ -156,20 +155,18 @@ export class FileBackendPair implements BackendPair {
     if (this.#isReleased) throw new BackendClosedError();
   }
 
-  get #otherName(): Name {
-    return this.#current.name === names[0] ? names[1] : names[0];
+  get #otherName(): string {
+    return this.#current.name === databaseNames[0] ? databaseNames[1] : databaseNames[0];
   }
 }
 
-const incompleteMarker = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
-
 /** Removes the marker last, so that the next start cleans up after a crash during removal. */
-async function removeBackend(dir: string, name: Name): Promise<void> {
-  if (!(await exists(join(dir, name))) && !(await exists(incompleteMarker(dir, name)))) return;
-  await writeFile(incompleteMarker(dir, name), "");
+async function removeBackend(dir: string, name: string): Promise<void> {
+  if (!(await exists(join(dir, name))) && !(await exists(incompleteMarker(join(dir, name))))) return;
+  await writeFile(incompleteMarker(join(dir, name)), "");
   await nodeDisk.syncDir(dir);
   await rm(join(dir, name), { recursive: true, force: true });
   await nodeDisk.syncDir(dir);
-  await rm(incompleteMarker(dir, name), { force: true });
+  await rm(incompleteMarker(join(dir, name)), { force: true });
   await nodeDisk.syncDir(dir);
 }

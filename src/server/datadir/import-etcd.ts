@@ -2,6 +2,7 @@
  * Converts a data directory of etcd 3.4 or later: the database becomes the backend, and the unapplied entries
  * become etclite's WAL. The member keeps its identity and can rejoin its cluster.
  */
+
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -31,6 +32,7 @@ import { type EtcdLog, readEtcdLog } from "../../storage/etcd-wal/read-log.ts";
 import { latestSnapshot } from "../../storage/etcd-wal/snapshot-file.ts";
 import { createBackendFromFile } from "./create-backend.ts";
 import { createWal } from "./create-wal.ts";
+import { databaseIn, snapDirIn } from "./etcd-guard-file.ts";
 import { concernsMembers, replayMembers } from "./replay-members.ts";
 
 export interface EtcdPaths {
@@ -51,7 +53,7 @@ export interface ImportPaths {
  */
 export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
   if (await hasLog(wal)) return false;
-  const path = join(member, "snap", "db");
+  const path = databaseIn(member);
   if (await isFileLocked(path)) return false;
   // etcd was killed before it wrote the first pages.
   if ((await stat(path)).size === 0) return true;
@@ -73,7 +75,7 @@ async function hasLog(wal: string): Promise<boolean> {
  * @throws Error if etcd's directory is in use, incomplete or inconsistent.
  */
 export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
-  const databasePath = join(from.member, "snap", "db");
+  const databasePath = databaseIn(from.member);
   if (await isFileLocked(databasePath)) {
     throw new Error(`${databasePath} is in use: stop etcd first`);
   }
@@ -135,7 +137,7 @@ async function openSource(from: EtcdPaths, databasePath: string, logger: Logger)
   const received = log.snapshots.findLast((record) => record.index > options.index && record.index <= commit);
   if (!received) return source;
   await file.close();
-  const path = join(from.member, "snap", `${received.index.toString(16).padStart(16, "0")}.snap.db`);
+  const path = join(snapDirIn(from.member), `${received.index.toString(16).padStart(16, "0")}.snap.db`);
   if (!(await exists(path))) {
     throw new Error(`the WAL continues after a snapshot at entry ${received.index}, but ${path} is missing`);
   }
@@ -159,7 +161,7 @@ async function openDatabase(
     checkStorageVersion(path, storageVersion);
     const row = await readFileRow(file, metaBucket, confStateKey);
     const upTo = Math.max(stored, minIndex) as RaftIndex;
-    const snapshot = await latestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
+    const snapshot = await latestSnapshot(nodeDisk, snapDirIn(from.member), upTo || undefined);
     // If etcd was killed right after its first start, all of its state is in the WAL.
     const after = snapshot?.metadata.index ?? (0 as RaftIndex);
     const index = upTo || after;

@@ -2,12 +2,11 @@
  * Inspects a stopped member's data directory: the WAL, the backend, their consistency with each other, and
  * the metadata buckets.
  */
-import { basename, join } from "node:path";
+
+import { join } from "node:path";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../lib/ids.ts";
-import { lockFileName } from "../../lib/runtime/dir-lock.ts";
-import { exists } from "../../lib/runtime/exists.ts";
 import { finish } from "../../lib/steps.ts";
 import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
 import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
@@ -18,15 +17,10 @@ import { rowMismatches } from "../../state/membership/raft-members.ts";
 import { Alarms, alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { checkStore, type OnCheckProgress, type StoreReport } from "../../storage/backend/sqlite/check.ts";
 import { verifyWal, type WalReport } from "../../storage/wal/verify.ts";
-import type { DataPaths } from "./data-paths.ts";
-import { idFileOfWal, verifyWalBinding } from "./wal-binding.ts";
-
-export interface InspectPaths extends DataPaths {
-  /** The backend's directory. */
-  readonly store: string;
-  /** Whether the directory is the cache of a shared log, which has no WAL. */
-  readonly isCache?: boolean;
-}
+import { hasEntry } from "./inventory.ts";
+import { databaseNames, incompleteMarker, names } from "./layout.ts";
+import type { LockedDataDir } from "./open-stopped.ts";
+import { bindingError } from "./plan-start.ts";
 
 export interface DirReport {
   /** Problems found, each with its file and location. Empty if the directory is intact. */
@@ -58,12 +52,14 @@ export interface DirReport {
 }
 
 export async function inspectDir(
-  { store, stores, log, isCache }: InspectPaths,
+  { store, found: inventory }: LockedDataDir,
   onProgress?: OnCheckProgress,
-): Promise<DirReport> {
+): Promise<{ report: DirReport; database: StoreReport }> {
+  const { log, isCache } = inventory;
   const problems: string[] = [];
   const notes: string[] = [];
-  await verifyWalBinding({ stores, log }).catch((error: Error) => problems.push(error.message));
+  const unbound = bindingError(inventory);
+  if (unbound) problems.push(unbound.message);
   if (isCache)
     notes.push("this is the cache of a shared log: it has no WAL, and the shared log was not checked");
   const wal = isCache ? undefined : await inspectLog(log, problems, notes);
@@ -74,17 +70,19 @@ export async function inspectDir(
   );
   if (wal && found.state) compare(wal, { log, file, found }, problems, notes);
   if (found.problems.length === 0) inspectMetadata(file, found, wal, problems, notes);
-  if (await exists(`${store}.2.unfinished`)) {
-    notes.push(`${store}.2 is part of a leader's snapshot; the next start removes it`);
-  }
-  return { problems, notes, log: wal && summaryOfLog(log, wal), store: summaryOfStore(file, found) };
+  for (const name of databaseNames.filter((name) => hasEntry(inventory, incompleteMarker(name))))
+    notes.push(`${join(inventory.stores, name)} is part of a leader's snapshot; the next start removes it`);
+  return {
+    report: { problems, notes, log: wal && summaryOfLog(log, wal), store: summaryOfStore(file, found) },
+    database: found,
+  };
 }
 
 async function inspectLog(dir: string, problems: string[], notes: string[]): Promise<WalReport | undefined> {
   try {
     const report = await verifyWal(dir);
     const { tornTail } = report;
-    const expected = [lockFileName, basename(idFileOfWal(dir))];
+    const expected = [names.lock, names.walId];
     const otherFiles = report.otherFiles.filter((name) => !expected.includes(name));
     if (tornTail) {
       const where = `${join(dir, tornTail.file)} at offset ${tornTail.offset}`;

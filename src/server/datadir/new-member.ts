@@ -12,7 +12,8 @@ import { confStateRow } from "../../state/membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson } from "../../state/membership/member.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { createWal } from "./create-wal.ts";
-import { type MemberDirs, stageMember } from "./staging.ts";
+import type { MemberDirs } from "./layout.ts";
+import { stageMember } from "./staging.ts";
 
 export interface NewMemberOptions extends MemberDirs {
   /** Name of the member that will use the data directory. */
@@ -58,11 +59,13 @@ export function createMemberDir(
   return stageMember(
     options,
     options.isAutomatic ? "automatic restore" : "restore",
-    async ({ store, log }) => {
+    async ({ store, log, prepareWal }) => {
       // Report invalid flags before the slow work.
       makeCluster();
       const filled = await fillStore(store, makeCluster);
       announceMembers(filled.cluster, logger);
+      const dirs = await prepareWal();
+      if (dirs.length > 0) logger.warn("quarantined the old data", { dirs });
       await createWalFor(log, filled);
       return filled.cluster.local;
     },

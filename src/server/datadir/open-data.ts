@@ -1,12 +1,12 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
-import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
-import { mkdtemp } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
+import { writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
@@ -22,13 +22,15 @@ import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
-import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
+import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
+import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
-import { checkLogKind, convertToRaft, writeMarker } from "./shared-log-marker.ts";
+import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
+import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { abandonAutomaticRestore, rejectIncomplete } from "./staging.ts";
-import { bindWal, isWalBound, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
+import { bindWal, lockWalDir } from "./wal-binding.ts";
 
 export interface DataDir {
   readonly stores: BackendPair;
@@ -38,6 +40,8 @@ export interface DataDir {
   readonly memberDir: string | undefined;
   /** Whether the WAL directory had a WAL, or the ID of one, when the data directory was opened. */
   readonly hasWal: boolean;
+  /** Whether `--force-new-cluster` acts at this start. */
+  readonly isForced: boolean;
   /** The WAL directory. Undefined with `--storage-backend memory`. */
   readonly walDir: string | undefined;
   /** Holds snapshots while they are being received from peers. */
@@ -61,12 +65,6 @@ export interface OpenDataOptions {
   readonly cacheOf?: ClusterId;
 }
 
-/** Whether no member has ever run on the data directory. */
-export const isEmptyData = ({ stores, hasWal }: Pick<DataDir, "stores" | "hasWal">): boolean =>
-  !hasWal && stores.current.position.appliedIndex === 0;
-
-const passwordName = "root-password";
-
 /**
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
  * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With `--shared-log`, a new
@@ -80,25 +78,42 @@ export async function openData(
   { volume, cacheOf }: OpenDataOptions = {},
 ): Promise<DataDir> {
   if (config.storageBackend === "memory") return openInMemory(logger, volume);
-  const dir = resolve(config.dataDir);
-  const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  // Identifies the WAL's user: names are not unique across clusters, nor paths across containers.
-  const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
-  const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
-  const marker = await checkLogKind(config);
-  const { paths, release } = await lockDataDir(dir, walDir, user, config.forceNewCluster, logger);
+  return openLocked(config, logger, await lockDataDir(config, logger), cacheOf);
+}
+
+/** Like `openData`, but resolves with undefined, and creates no database, if the directory has no data. */
+export async function openExistingData(config: Config, logger: Logger): Promise<DataDir | undefined> {
+  if (config.storageBackend === "memory") return undefined;
+  const locked = await lockDataDir(config, logger);
+  if (locked.step.action === "create") return void locked.release();
+  const data = await openLocked(config, logger, locked);
+  // A first start may have ended before it created the WAL.
+  if (data.hasWal || data.stores.current.position.appliedIndex > 0) return data;
+  await data.close();
+  return undefined;
+}
+
+/** Takes ownership of the locks. */
+async function openLocked(
+  config: Config,
+  logger: Logger,
+  { found: paths, step, release }: LockedDir,
+  cacheOf?: ClusterId,
+): Promise<DataDir> {
+  const { dataDir: dir, member: memberDir, isCache } = paths;
+  const isForced = step.action === "open" && step.isForced;
   let started: DiskSpaceMonitor | undefined;
   try {
-    const memberDir = join(dir, "member");
+    if (!isForced) await noteUnforcedStart(paths, config, logger);
     await writeGuardFileOrWarn(memberDir, logger);
-    if (cacheOf !== undefined && !marker) await writeMarker(memberDir, { clusterId: cacheOf });
+    if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
     const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes, logger);
-    if (marker && config.sharedLog === "") {
+    if (isCache && config.sharedLog === "") {
       await convertToRaft({ memberDir, walDir: paths.log }, config, stores.current).catch(async (error) => {
         await closeStores(stores);
         throw error;
@@ -108,11 +123,12 @@ export async function openData(
       stores,
       diskMonitor,
       memberDir,
-      hasWal: (await walExists(paths.log)) || (await isWalBound(paths)),
+      hasWal: paths.isBound || (await walExists(paths.log)),
+      isForced,
       walDir: paths.log,
-      snapshotDir: join(paths.stores, "snapshots"),
-      fixturesDir: join(dir, "fixtures"),
-      passwordFile: join(dir, passwordName),
+      snapshotDir: join(paths.stores, names.snapshots),
+      fixturesDir: join(dir, names.fixtures),
+      passwordFile: join(dir, names.rootPassword),
       async openWal(options, from) {
         const opened = await openWal(
           {
@@ -124,7 +140,7 @@ export async function openData(
           },
           from,
         );
-        await bindOrWarn(paths, user, logger).catch(async (error) => {
+        await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
           await opened.wal.close();
           throw error;
         });
@@ -171,10 +187,11 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
     diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
     memberDir: undefined,
     hasWal: volume?.hasWal ?? false,
+    isForced: false,
     walDir: undefined,
     snapshotDir,
-    fixturesDir: join(snapshotDir, "fixtures"),
-    passwordFile: join(snapshotDir, passwordName),
+    fixturesDir: join(snapshotDir, names.fixtures),
+    passwordFile: join(snapshotDir, names.rootPassword),
     openWal: async ({ metadata }, from) =>
       volume?.openWal(metadata, from) ?? {
         wal: new MemoryWal(systemClock),
@@ -187,37 +204,68 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
 const closeStores = (stores: BackendPair): Promise<void> =>
   stores.close().finally(() => stores.current.close());
 
-/** Creates and locks the data and WAL directories. Rejects if they are in use, incomplete, or do not belong together. */
-async function lockDataDir(
-  dir: string,
-  walDir: string | undefined,
-  user: string,
-  acceptsMissingWal: boolean,
-  logger: Logger,
-): Promise<DirLock & { readonly paths: DataPaths }> {
-  const member = join(dir, "member");
-  await ensureAccessibleDir("data", dir, logger);
-  await abandonAutomaticRestore({ dataDir: dir, walDir });
-  await rejectIncomplete(dir);
+interface LockedDir extends DirLock {
+  readonly found: Inventory;
+  readonly step: Extract<StartStep, { action: "create" | "open" }>;
+}
+
+/** Creates and locks the data and WAL directories, and performs the steps of `planStart` until they can be opened. */
+async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
+  const dirs = dirsOf(config);
+  const member = memberDirOf(dirs.dataDir);
+  await ensureAccessibleDir("data", dirs.dataDir, logger);
+  // The operation could not be repeated after `member` has been created or locked.
+  await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
-  const locks = [await lockDir(member)];
+  const lock = await lockDir(member);
+  let walLock: DirLock | undefined;
   const release = () => {
-    for (const lock of locks) lock.release();
+    walLock?.release();
+    lock.release();
   };
   try {
-    // A restore may have started before `member` existed.
-    await rejectIncomplete(dir);
-    await adoptEtcdData(dir, walDir, logger);
-    const paths = await resolveDataPaths(dir, walDir);
-    if (!(await exists(join(paths.stores, "store")))) await checkEtcdDatabaseExists(member);
-    await nodeDisk.makeDir(paths.log);
-    locks.push(await lockWalDir(paths.log, member));
-    if ((await verifyWalBinding(paths, user, acceptsMissingWal)) === "new") await unbindWal(paths);
-    return { paths, release };
+    for (;;) {
+      const found = await takeInventory(dirs);
+      const step = planStart(found, config);
+      if (step.action === "discard restore") await abandonAutomaticRestore(dirs);
+      else if (step.action === "convert") await adoptEtcdData(dirs, logger);
+      else if (walLock === undefined && (step.action !== "refuse" || found.hasWal)) {
+        // A conversion may choose another WAL directory. Until it is locked, another server may change it.
+        await nodeDisk.makeDir(found.log);
+        walLock = await lockWalDir(found.log, member);
+      } else if (step.action === "refuse") throw step.error;
+      else if (step.action === "open" || step.action === "create") return { found, step, release };
+      else if (step.action === "set aside") {
+        const moved = await (await import("./quarantine.ts")).setAside(step.entries);
+        logger.at("datadir").warn("moved files aside", { reason: step.reason, dirs: moved });
+      } else await (await import("./repair.ts")).finishRepair(found);
+    }
   } catch (error) {
     release();
     throw error;
   }
+}
+
+/** Durably records that a forced start has begun or is complete. The files are empty, so that they cannot become corrupt. */
+export async function recordForcedStart(member: string, state: "forcing" | "forced"): Promise<void> {
+  await writeTextFile(nodeDisk, join(member, names[state]), "");
+  if (state === "forced") await rm(join(member, names.forcing), { force: true });
+  await nodeDisk.syncDir(member);
+}
+
+/** `--force-new-cluster` applies only to the data that it first finds, and can act again after a start without it. */
+async function noteUnforcedStart(
+  found: Inventory,
+  { forceNewCluster }: Config,
+  logger: Logger,
+): Promise<void> {
+  const marker = join(found.member, names.forced);
+  if (!hasEntry(found, names.forced))
+    return forceNewCluster ? recordForcedStart(found.member, "forced") : undefined;
+  if (!forceNewCluster) return rm(marker);
+  logger.at("datadir").warn("ignoring --force-new-cluster, which was already set at the previous start", {
+    action: `remove the setting; to force a new cluster again, delete ${marker} and restart`,
+  });
 }
 
 /** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
@@ -231,9 +279,8 @@ async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promi
 /**
  * Converts a data directory written by etcd. The conversion code is rarely needed and is loaded on demand.
  */
-async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
-  const member = join(dir, "member");
-  if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
+async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logger): Promise<void> {
+  const member = memberDirOf(dir);
   const { adoptEtcdDataDir } = await import("./adopt-etcd.ts");
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
@@ -242,19 +289,6 @@ async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Lo
   } finally {
     lock?.release();
   }
-}
-
-/**
- * An etcd WAL without a database indicates an unmounted disk. Starting empty would look as if all data had
- * been deleted.
- */
-async function checkEtcdDatabaseExists(member: string): Promise<void> {
-  const [database, log] = [databaseIn(member), join(member, "wal")];
-  if ((await exists(database)) || !(await exists(log))) return;
-  if (!(await nodeDisk.list(log)).some((name) => name.endsWith(".wal"))) return;
-  throw new Error(
-    `${log} contains an etcd WAL, but its database, ${database}, is missing: mount its disk, or move the WAL away`,
-  );
 }
 
 /**

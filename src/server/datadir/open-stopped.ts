@@ -1,13 +1,15 @@
 /** Opens the data directory of a stopped server for the offline tools. */
+
 import { join } from "node:path";
+import { missingWalError } from "../../lib/lost-data-error.ts";
 import { DirInUseError, type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
-import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
-import { readMarker } from "./shared-log-marker.ts";
-import { rejectIncomplete } from "./staging.ts";
+import { isEtcdMember } from "./etcd-guard-file.ts";
+import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
+import { memberDirOf, names } from "./layout.ts";
+import { bindingError, incompleteError } from "./plan-start.ts";
 import { lockWalDir } from "./wal-binding.ts";
 
 export interface StoppedDir {
@@ -22,7 +24,7 @@ const pollIntervalMs = 50;
  * @throws Error if the directory is invalid, or is still in use after `timeoutMs` (0 waits forever).
  */
 export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedDir> {
-  const member = join(dataDir, "member");
+  const member = memberDirOf(dataDir);
   const dir = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
@@ -43,9 +45,7 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
 export interface LockedDataDir extends DirLock {
   /** The directory of the database. */
   readonly store: string;
-  readonly paths: DataPaths;
-  /** Whether the directory is the cache of a shared log, which has no WAL. */
-  readonly isCache: boolean;
+  readonly found: Inventory;
 }
 
 /**
@@ -58,20 +58,19 @@ export async function lockStopped(
   walDir: string | undefined,
   timeoutMs: number | undefined,
 ): Promise<LockedDataDir> {
-  const member = join(dataDir, "member");
+  const member = memberDirOf(dataDir);
   const store = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
-    const paths = await resolveDataPaths(dataDir, walDir);
-    const isCache = (await readMarker(member)) !== undefined;
-    const walLock = (await exists(paths.log))
-      ? await whenUnlocked(() => lockWalDir(paths.log, member), timeoutMs)
+    const found = await takeInventory({ dataDir, walDir });
+    const walLock = (await exists(found.log))
+      ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs)
       : undefined;
     const release = () => {
       walLock?.release();
       lock.release();
     };
-    return { store, paths, isCache, release };
+    return { store, found, release };
   } catch (error) {
     lock.release();
     throw error;
@@ -83,28 +82,34 @@ export async function lockStopped(
  * @throws Error if there is no backend or a snapshot installation is unfinished.
  */
 export async function storeOf(dataDir: string): Promise<string> {
-  await rejectIncomplete(dataDir);
-  const member = join(dataDir, "member");
-  if ((await isBeingAdopted(member)) && (await isEtcdMember(member))) {
+  const found = await takeInventory({ dataDir, walDir: undefined });
+  const { member, stores, databases } = found;
+  const error = incompleteError(found);
+  if (error) throw error;
+  if (found.etcd === "converting" && (await isEtcdMember(member))) {
     throw new Error(
       `data directory ${dataDir} is incomplete: the import from etcd was interrupted or is still running. Start the server to repeat it`,
     );
   }
-  const { stores } = await resolveDataPaths(dataDir, undefined);
-  const dir = join(stores, "store");
-  const second = join(stores, "store.2");
-  // After a leader's snapshot is installed, `store.2` may be the only backend. It is renamed at the next
-  // start.
-  if ((await exists(second)) && ((await exists(dir)) || (await exists(`${second}.unfinished`)))) {
-    throw new Error(
-      `a leader's snapshot is being installed in ${stores}: start the server once, so that it is finished`,
-    );
+  const isInstalling =
+    databases.length > 1 || (databases.length === 0 && hasEntry(found, names.secondDatabase));
+  if (isInstalling || hasEntry(found, names.repaired)) {
+    const what = isInstalling ? "a leader's snapshot" : "a repaired database";
+    throw new Error(`${what} is being installed in ${stores}: start the server once, so that it is finished`);
   }
-  for (const store of [dir, second]) if (await exists(join(store, "store.db"))) return store;
-  if (await isEtcdMember(member)) {
+  const dir = databases[0]?.dir ?? join(stores, names.database);
+  if (await exists(join(dir, "store.db"))) return dir;
+  if (found.etcd === "data") {
     throw new Error(`${dataDir} is an etcd data directory: use etcdutl, or \`etclite utl import\` it first`);
   }
   throw new Error(`stat ${join(dir, "store.db")}: no such file or directory`);
+}
+
+/** @throws Error unless the WAL directory is that of this data directory. The WAL itself may have been lost. */
+export function requireOwnWal({ store, found }: LockedDataDir): void {
+  const error = bindingError(found);
+  if (error) throw error;
+  if (!found.hasWal && !found.isBound) throw missingWalError(store, found.log);
 }
 
 async function whenUnlocked(lock: () => Promise<DirLock>, timeoutMs: number | undefined): Promise<DirLock> {

@@ -2,15 +2,17 @@
  * Marks a data directory as the cache of a shared log. Such a directory has no WAL and may lag behind the log, so it must
  * not be mistaken for a Raft member's, or the other way round.
  */
-import { readFile, rm } from "node:fs/promises";
-import { join, resolve } from "node:path";
+
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { Config } from "../../config/config.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import { encodeState } from "../../lib/state-file.ts";
 import { planJoin, sharesUrl, storedMembers } from "../../replication/shared/members.ts";
 import type { LostPosition } from "../../replication/shared/restart-error.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
@@ -18,8 +20,9 @@ import { formatId, parseMemberId } from "../../state/membership/member.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { walExists } from "../../storage/wal/open.ts";
 import { createWal } from "./create-wal.ts";
-import { resolveDataPaths } from "./data-paths.ts";
-import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+import { takeInventory } from "./inventory.ts";
+import { dirsOf, names } from "./layout.ts";
+import { logKindError } from "./plan-start.ts";
 
 export interface SharedLogMarker {
   readonly clusterId: ClusterId;
@@ -29,8 +32,7 @@ export interface SharedLogMarker {
   readonly lostPosition?: LostPosition | undefined;
 }
 
-const fileName = "shared-log.json";
-const pathIn = (memberDir: string): string => join(memberDir, fileName);
+const pathIn = (memberDir: string): string => join(memberDir, names.sharedLogMarker);
 
 /**
  * Resolves to undefined if the directory is not marked.
@@ -38,21 +40,16 @@ const pathIn = (memberDir: string): string => join(memberDir, fileName);
  */
 export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
   const path = pathIn(memberDir);
-  try {
-    const { clusterId, memberId, lostPosition, lost } = JSON.parse(await readFile(path, "utf8"));
-    return {
-      clusterId: BigInt(`0x${clusterId}`) as ClusterId,
-      memberId: parseMemberId(memberId),
-      // Earlier builds stored it as `lost`.
-      lostPosition: lostPosition ?? lost,
-    };
-  } catch (error) {
-    // Opening the data directory reports why it is inaccessible.
-    if ((error as NodeJS.ErrnoException).code !== undefined) return undefined;
-    throw new Error(
-      `${path} is corrupt (${(error as Error).message}): remove the data directory, which is only a cache`,
-    );
-  }
+  type Stored = { clusterId: string; memberId: string; lostPosition?: LostPosition };
+  const { value, isCorrupt } = await readState<Stored>(nodeDisk, path);
+  if (isCorrupt) throw new Error(`${path} is corrupt: remove the data directory, which is only a cache`);
+  return (
+    value && {
+      ...value,
+      clusterId: BigInt(`0x${value.clusterId}`) as ClusterId,
+      memberId: parseMemberId(value.memberId),
+    }
+  );
 }
 
 /** Replaces the marker atomically. The result is durable when this resolves. */
@@ -61,34 +58,18 @@ export async function writeMarker(
   { clusterId, memberId = noMember, lostPosition }: SharedLogMarker,
 ): Promise<void> {
   const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lostPosition };
-  await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
+  await replaceFile(nodeDisk, memberDir, names.sharedLogMarker, encodeState(stored));
 }
 
 /**
  * Checks that the data directory suits the kind of log that the flags select, and returns its marker. Changes nothing.
  * @throws Error if it does not.
  */
-export async function checkLogKind(
-  config: Pick<Config, "dataDir" | "sharedLog" | "forceNewCluster">,
-): Promise<SharedLogMarker | undefined> {
-  const dir = resolve(config.dataDir);
-  const member = join(dir, "member");
-  const marker = await readMarker(member);
-  if (config.sharedLog === "") {
-    if (marker === undefined || config.forceNewCluster) return marker;
-    throw new Error(
-      `${dir} is the cache of a shared log, and may lack its latest writes: set --shared-log, or use --force-new-cluster ` +
-        "to start a separate Raft cluster from the cached data",
-    );
-  }
-  const { log, stores } = await resolveDataPaths(dir, undefined);
-  // A cache is marked before its store is created. A Raft member's WAL may be elsewhere, in `--wal-dir`.
-  const isRaft = (await walExists(log)) || (marker === undefined && (await exists(join(stores, "store"))));
-  if (!isRaft && !(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return marker;
-  throw new Error(
-    `${dir} belongs to a Raft member, but --shared-log is set: use an empty data directory. To move the data, save a ` +
-      "snapshot and load it with `etclite utl snapshot restore --shared-log URL`",
-  );
+export async function checkLogKind(config: Config): Promise<SharedLogMarker | undefined> {
+  const found = await takeInventory(dirsOf(config));
+  const error = logKindError(found, config);
+  if (error) throw error;
+  return readMarker(found.member);
 }
 
 /**

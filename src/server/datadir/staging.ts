@@ -3,46 +3,35 @@
  * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
  * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
  */
-import { readdir, rm, rmdir } from "node:fs/promises";
-import { basename, join, resolve } from "node:path";
+
+import { rm, rmdir } from "node:fs/promises";
+import { join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
+import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { findOperations } from "./inventory.ts";
 import {
   type DataPaths,
   etcliteSubdir,
-  isSeparateDisk,
-  quarantinePrefix,
-  resolveDataPaths,
-} from "./data-paths.ts";
-import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
-import { bindWal, idFileOfWal, isWalBound } from "./wal-binding.ts";
+  type MemberDirs,
+  memberDirOf,
+  names,
+  type Operation,
+  stagingDirOf,
+  stagingNames,
+} from "./layout.ts";
+import { incompleteError } from "./plan-start.ts";
+import { setMemberAside } from "./quarantine.ts";
+import { bindWal, readBinding } from "./wal-binding.ts";
 
-const stagingNames = {
-  restore: "member.restoring",
-  "automatic restore": "member.auto-restoring",
-  import: "member.importing",
-  export: "member.exporting",
-} as const;
-
-export type Operation = keyof typeof stagingNames;
-
-export const stagingDirOf = (dataDir: string, operation: Operation): string =>
-  join(dataDir, stagingNames[operation]);
-
-/** @throws Error if a restore, import or export into `dataDir` is running, has failed or was interrupted. */
-export async function rejectIncomplete(dataDir: string, except?: Operation): Promise<void> {
-  for (const operation of Object.keys(stagingNames) as Operation[]) {
-    const dir = stagingDirOf(dataDir, operation);
-    if (operation === except || !(await exists(dir))) continue;
-    throw new Error(
-      `data directory ${dataDir} is incomplete: the ${operation} that writes to it was interrupted, has failed or is still running. ` +
-        `Repeat the ${operation}, or delete ${dir} to abandon it`,
-    );
-  }
+/** @throws Error if another operation than `except` is running in `dataDir`, has failed or was interrupted. */
+export async function rejectIncomplete(dataDir: string, except: Operation): Promise<void> {
+  const error = incompleteError({ dataDir, operations: await findOperations(dataDir) }, except);
+  if (error) throw error;
 }
 
 /**
@@ -62,12 +51,6 @@ export async function clearStagingDir(dir: string): Promise<void> {
   }
 }
 
-export interface MemberDirs {
-  readonly dataDir: string;
-  /** Undefined: the WAL is inside the data directory. */
-  readonly walDir: string | undefined;
-}
-
 /**
  * Removes what an automatic restore has left. Unlike an operator's restore, it need not block the server, which decides again.
  * @throws DirInUseError if that restore is still running.
@@ -76,45 +59,33 @@ export async function abandonAutomaticRestore({ dataDir, walDir }: MemberDirs): 
   const staging = stagingDirOf(dataDir, "automatic restore");
   if (!(await exists(staging))) return;
   const lock = await lockDir(staging);
-  await discard({ stores: staging, log: walDir ?? join(staging, "log") }).finally(() => lock.release());
+  await discard({ stores: staging, log: walDir ?? join(staging, names.wal) }).finally(() => lock.release());
   await rm(staging, { recursive: true });
-}
-
-/**
- * Removes `member` of a closed data directory that has neither data nor a WAL, so that a restore can create it. Returns false, and
- * removes nothing, if it holds quarantined data or leads to other disks.
- */
-export async function removeEmptyMember({ dataDir, walDir }: MemberDirs): Promise<boolean> {
-  const member = join(dataDir, "member");
-  const { stores, log } = await resolveDataPaths(dataDir, undefined);
-  if (stores !== member || log !== join(member, "log") || (await isSeparateDisk(member))) return false;
-  const names = await readdir(member, { recursive: true });
-  if (names.some((name) => basename(name).startsWith(quarantinePrefix))) return false;
-  await nodeDisk.rename(member, stagingDirOf(dataDir, "automatic restore"));
-  await abandonAutomaticRestore({ dataDir, walDir });
-  return true;
 }
 
 /** The paths at which to build the database (a directory that does not exist yet) and the WAL. */
 export interface StagedMember {
   readonly store: string;
   readonly log: string;
+  /** Must be called before the WAL is written. For an automatic restore, it sets the old data aside and returns where it is. */
+  prepareWal(): Promise<string[]>;
 }
 
 /**
  * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files. If `build` rejects,
  * its output is removed and the data directory stays marked as incomplete. When root runs it, the output belongs to the owner of the data directory.
- * @throws Error with etcdutl's text if either directory already holds a member's data.
+ * @throws Error with etcdutl's text if either directory already holds a member's data, except for an automatic restore.
  */
 export async function stageMember<T>(
   { dataDir, walDir }: MemberDirs,
   operation: Operation,
   build: (staged: StagedMember) => Promise<T>,
 ): Promise<T> {
-  const [member, staging] = [join(dataDir, "member"), stagingDirOf(dataDir, operation)];
-  const paths = { stores: staging, log: walDir ?? join(staging, "log") };
-  await rejectMember(dataDir);
-  if (walDir !== undefined && !(await isWalBound(paths))) await rejectWal(walDir);
+  const [member, staging] = [memberDirOf(dataDir), stagingDirOf(dataDir, operation)];
+  const paths = { stores: staging, log: walDir ?? join(staging, names.wal) };
+  const replaces = operation === "automatic restore";
+  if (!replaces) await rejectMember(dataDir);
+  if (!replaces && walDir !== undefined && !(await readBinding(paths)).isBound) await rejectWal(walDir);
   const isRetry = await exists(staging);
   const locks = [await lockStagingDir(dataDir, operation)];
   const release = () => {
@@ -125,7 +96,7 @@ export async function stageMember<T>(
   try {
     // A server may have started since the first check. A server creates `member` before it checks for a
     // staging directory, so at least one side detects the other.
-    await rejectMember(dataDir);
+    if (!replaces) await rejectMember(dataDir);
     if (walDir !== undefined) {
       await makeDirForOwner(walDir);
       locks.push(await lockDir(walDir));
@@ -133,14 +104,18 @@ export async function stageMember<T>(
     isStarted = true;
     await discard(paths);
     await nodeDisk.makeDir(paths.log);
-    // Bind the WAL before writing it, so that a retry recognizes the segments of this attempt.
-    await bindWal(paths);
-    const result = await build({ store: join(staging, "store"), log: paths.log });
+    const prepareWal = async () => {
+      const oldData = replaces ? await setMemberAside({ dataDir, walDir }) : [];
+      if (replaces && walDir !== undefined) await rejectWal(walDir);
+      // Bind the WAL before writing it, so that a retry recognizes the segments of this attempt.
+      await bindWal(paths);
+      return oldData;
+    };
+    const result = await build({ store: join(staging, names.database), log: paths.log, prepareWal });
     await writeEtcdGuardFile(staging);
     if (walDir !== undefined) {
       for (const name of await nodeDisk.list(walDir)) {
-        if (isWalFile(walDir, name) || name === lockFileName)
-          chownTreeToDirOwner(dataDir, join(walDir, name));
+        if (isWalFile(name) || name === lockFileName) chownTreeToDirOwner(dataDir, join(walDir, name));
       }
       chownTreeToDirOwner(dataDir, walDir, { recursive: false });
     }
@@ -166,23 +141,23 @@ export async function stageMember<T>(
 }
 
 async function rejectMember(dataDir: string): Promise<void> {
-  if (await exists(join(dataDir, "member"))) {
+  if (await exists(memberDirOf(dataDir))) {
     throw new Error(
-      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${join(dataDir, "member")} exists already`,
+      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${memberDirOf(dataDir)} exists already`,
     );
   }
 }
 
 async function rejectWal(walDir: string): Promise<void> {
-  const names = (await exists(walDir)) ? await nodeDisk.list(walDir) : [];
-  if (names.some((name) => name.endsWith(".wal")) || (await exists(etcliteSubdir(walDir)))) {
+  const files = (await exists(walDir)) ? await nodeDisk.list(walDir) : [];
+  if (files.some((name) => name.endsWith(".wal")) || (await exists(etcliteSubdir(walDir)))) {
     throw new Error(`wal-dir ${goQuote(walDir)} exists and contains a WAL`);
   }
 }
 
-function isWalFile(walDir: string, name: string): boolean {
+function isWalFile(name: string): boolean {
   const segment = name.endsWith(temporarySuffix) ? name.slice(0, -temporarySuffix.length) : name;
-  return parseSegmentName(segment) !== undefined || resolve(walDir, name) === resolve(idFileOfWal(walDir));
+  return parseSegmentName(segment) !== undefined || name === names.walId;
 }
 
 /**
@@ -190,9 +165,9 @@ function isWalFile(walDir: string, name: string): boolean {
  * the segments.
  */
 async function discard(paths: DataPaths): Promise<void> {
-  if (await isWalBound(paths)) {
+  if ((await readBinding(paths)).isBound) {
     for (const name of (await nodeDisk.list(paths.log)).sort()) {
-      if (isWalFile(paths.log, name)) await nodeDisk.remove(join(paths.log, name));
+      if (isWalFile(name)) await nodeDisk.remove(join(paths.log, name));
     }
     await nodeDisk.syncDir(paths.log);
   }

@@ -8,21 +8,26 @@
  * A server also records its `user` label in the WAL directory. When the data directory is empty, only that label distinguishes a
  * member that has lost its disk, and may discard the WAL, from one that was given another member's WAL.
  */
+
 import { randomBytes } from "node:crypto";
-import { readFile, realpath, rm } from "node:fs/promises";
-import { join, sep } from "node:path";
+import { realpath } from "node:fs/promises";
+import { join } from "node:path";
 import { writeTextFile } from "../../lib/disk.ts";
-import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { crc32 } from "../../lib/runtime/crc32.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
-import { walExists } from "../../storage/wal/open.ts";
-import type { DataPaths } from "./data-paths.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import type { DataPaths } from "./layout.ts";
+import { names } from "./layout.ts";
 
-/** The two names differ because `--wal-dir` may name the `member` directory. */
-const idFileOfStore = ({ stores }: DataPaths): string => join(stores, "id");
-export const idFileOfWal = (walDir: string): string => join(walDir, "owner");
+export interface WalBinding {
+  /** Undefined if the file is missing or corrupt. */
+  readonly storeId: string | undefined;
+  readonly walId: string | undefined;
+  readonly walUser: string | undefined;
+  /** Whether both directories have the same valid ID. */
+  readonly isBound: boolean;
+}
 
 /**
  * Locks an existing WAL directory. The caller holds the lock of `member`, which may be the same directory.
@@ -32,38 +37,15 @@ export async function lockWalDir(walDir: string, member: string): Promise<DirLoc
   return (await realpath(walDir)) === (await realpath(member)) ? { release: () => {} } : lockDir(walDir);
 }
 
-/**
- * Verifies that the WAL directory belongs to the data directory. Changes nothing.
- * @param user The label that this server passes to `bindWal`.
- * @returns "new" if there is neither a WAL nor a database.
- * @throws LostDataError if the directory of one of the two is missing, and Error if the WAL belongs to a different data directory.
- */
-export async function verifyWalBinding(
-  paths: DataPaths,
-  user?: string,
-  acceptsMissingWal = false,
-): Promise<"new" | "existing"> {
-  const { stores, log } = paths;
-  const [storeFile, walFile] = [idFileOfStore(paths), idFileOfWal(log)];
-  const storeId = await readId(storeFile);
-  if (!(await walExists(log))) {
-    if (!(await exists(join(stores, "store"))) && !(await exists(join(stores, "store.2")))) return "new";
-    if (storeId === undefined || acceptsMissingWal || (await isWalBound(paths))) return "existing";
-    throw missingWalError(stores, log);
-  }
-  const walId = await readId(walFile);
-  if (walId === undefined || walId === storeId) return "existing";
-  const advice = "check --data-dir and --wal-dir, and that both disks are mounted";
-  if (storeId === undefined) {
-    const isOwn = log.startsWith(stores + sep) || (await readText(walFile)) === `${walId}${user}`;
-    throw new (isOwn ? LostDataError : Error)(
-      `the WAL in ${log} belongs to another data directory (${storeFile} is missing or corrupt): ${advice}` +
-        (isOwn ? `. If the database is gone, remove ${walFile} to rebuild it from the WAL` : ""),
-    );
-  }
-  throw new Error(
-    `the WAL in ${log} belongs to another data directory (${walFile} differs from ${storeFile}): ${advice}`,
-  );
+export async function readBinding({ stores, log }: DataPaths): Promise<WalBinding> {
+  const read = async (path: string) => (await readState(nodeDisk, path, decodeId)).value;
+  const [store, wal] = await Promise.all([read(join(stores, names.storeId)), read(join(log, names.walId))]);
+  return {
+    storeId: store?.id,
+    walId: wal?.id,
+    walUser: wal?.user,
+    isBound: store !== undefined && store.id === wal?.id,
+  };
 }
 
 /**
@@ -71,41 +53,23 @@ export async function verifyWalBinding(
  * result is durable when this resolves.
  */
 export async function bindWal(paths: DataPaths, user = ""): Promise<void> {
-  const id = (await readId(idFileOfStore(paths))) ?? withChecksum(randomBytes(16).toString("hex"));
-  await writeId(paths.stores, idFileOfStore(paths), id);
-  await writeId(paths.log, idFileOfWal(paths.log), id + user);
-}
-
-/** Removes the IDs that remain after both the WAL and the database were deleted or moved away. */
-export async function unbindWal(paths: DataPaths): Promise<void> {
-  for (const path of [idFileOfWal(paths.log), idFileOfStore(paths)]) await rm(path, { force: true });
-}
-
-/** Whether both directories have the same valid ID. */
-export async function isWalBound(paths: DataPaths): Promise<boolean> {
-  const id = await readId(idFileOfStore(paths));
-  return id !== undefined && id === (await readId(idFileOfWal(paths.log)));
+  const { storeId, walId, isBound, walUser } = await readBinding(paths);
+  const id = storeId ?? withChecksum(randomBytes(16).toString("hex"));
+  // An interruption must not leave a new ID beside an old one.
+  if (storeId === undefined && walId !== undefined) await writeId(paths.log, names.walId, "");
+  if (storeId === undefined) await writeId(paths.stores, names.storeId, id);
+  if (!isBound || walUser !== user) await writeId(paths.log, names.walId, id + user);
 }
 
 const withChecksum = (random: string): string => `${random}-${crc32(random).toString(16)}\n`;
 
-/** Returns undefined if the file is missing or fails its checksum. */
-async function readId(path: string): Promise<string | undefined> {
-  const text = await readText(path);
+function decodeId(text: string): { id: string; user: string } | undefined {
   const id = withChecksum(text.slice(0, 32));
-  return text.startsWith(id) ? id : undefined;
-}
-
-function readText(path: string): Promise<string> {
-  return readFile(path, "latin1").catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== "ENOENT") throw error;
-    return "";
-  });
+  return text.startsWith(id) ? { id, user: text.slice(id.length) } : undefined;
 }
 
 /** An interrupted write fails the checksum, so no temporary file is needed. */
-async function writeId(dir: string, path: string, text: string): Promise<void> {
-  if ((await readText(path)) === text) return;
-  await writeTextFile(nodeDisk, path, text);
+async function writeId(dir: string, name: string, text: string): Promise<void> {
+  await writeTextFile(nodeDisk, join(dir, name), text);
   await nodeDisk.syncDir(dir);
 }

@@ -75,6 +75,7 @@ export class Cluster {
   /** Members whose stored rows are wrong. The next change rewrites them. */
   readonly #staleRows = new Set<MemberId>();
   #witnessId: MemberId | undefined;
+  #lastBreak: HistoryEnd | undefined;
   #version: string | undefined;
   #downgrade: DowngradeInfo = { enabled: false, targetVersion: "" };
 
@@ -100,6 +101,8 @@ export class Cluster {
     }
     this.#loadMembers(members, confState);
     this.#witnessId = confState?.voters.find(isWitnessId);
+    const lastBreak = cluster.get(lastBreakKey);
+    this.#lastBreak = lastBreak && JSON.parse(decodeUtf8(lastBreak));
     const version = cluster.get(membershipBuckets.clusterVersionKey);
     this.#version = version && decodeUtf8(version);
     const downgrade = cluster.get(membershipBuckets.downgradeKey);
@@ -111,6 +114,11 @@ export class Cluster {
         targetVersion: String(fields["target-version"] ?? ""),
       };
     }
+  }
+
+  /** Undefined if the history has never been broken. */
+  get lastBreak(): HistoryEnd | undefined {
+    return this.#lastBreak;
   }
 
   #loadMembers(rows: Map<string, Uint8Array>, confState: ConfState | undefined): void {
@@ -324,3 +332,18 @@ export class Cluster {
     return member;
   }
 }
+
+/** Where a history ended when a member broke it. Former members compare their data with it. */
+export interface HistoryEnd {
+  readonly index: number;
+  readonly revision: number;
+}
+
+/** An etclite extension. etcd ignores the row, and keeps it in snapshots. */
+const lastBreakKey = "etcliteLastBreak";
+
+export const lastBreakRow = (end: HistoryEnd) => ({
+  bucket: membershipBuckets.cluster,
+  key: lastBreakKey,
+  value: encodeUtf8(JSON.stringify(end)),
+});

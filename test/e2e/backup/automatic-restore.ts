@@ -16,7 +16,7 @@ import { type Report, retryUntilSuccess, until } from "../../framework/report.ts
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import type { RestrictedTarget } from "./restricted-targets.ts";
 
-const bump = 1_000_000_000;
+const bump = 1_000_000_000_000;
 
 /** A cluster with its own backup. */
 class Site {
@@ -304,7 +304,7 @@ const others: Readonly<Record<string, Row>> = {
       )!;
       assert.ok(Math.abs(Number(seconds) - Date.now() / 1000) < 120, seconds);
       const audit = readFileSync(join(site.dir, "n1.audit"), "utf8");
-      assert.match(audit, /"cause":"automatic restore",.*"backup-revision":2,"bumped-to":1000000002/);
+      assert.match(audit, /"cause":"automatic restore",.*"backup-revision":2,"bumped-to":1000000000002/);
       await site.first.kill();
       await site.start();
       await site.first.ready();

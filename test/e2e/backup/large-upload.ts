@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { checkpointFileName } from "../../../src/backup/checkpoint.ts";
 import { generateKeyFile } from "../../../src/backup/keys.ts";
 import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
@@ -20,7 +19,7 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
   client.close();
   await first.stop(120_000);
   const [target, keyFile] = [join(dir, "target"), join(dir, "backup.key")];
-  const checkpoint = join(first.dataDir, "member", checkpointFileName);
+  const checkpoint = join(first.dataDir, "member", "backup-checkpoint");
   writeFileSync(keyFile, await generateKeyFile());
 
   /** `peak` is that of the anonymous memory, in MiB. */

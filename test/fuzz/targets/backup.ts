@@ -67,6 +67,7 @@ export async function open(): Promise<Target> {
       '"parent":',
       '"grandparent":',
       '"restoredFrom":',
+      '"epoch":{"id":"a","replaces":[',
       `{"branch":"${parseName(name)!.timeline}","index":3}`,
       "9999",
     ],

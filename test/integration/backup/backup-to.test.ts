@@ -66,5 +66,5 @@ it("a server that has lost its data directory restores that backup", { timeout: 
   rmSync(join(dir, "data"), { recursive: true });
   server = await startFromSource({ dir, flags: [...flags, "--backup-on-empty=restore"] });
   const { rows, revision } = await new TestClient(server.url).readAll(0);
-  assert.deepEqual([rows.map(({ key }) => key), revision], [["a", "b", "c"], 1_000_000_004]);
+  assert.deepEqual([rows.map(({ key }) => key), revision], [["a", "b", "c"], 1_000_000_000_004]);
 });

@@ -2,7 +2,7 @@
 import type { Logger } from "../../../src/lib/logger.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { type AutoStart, runAutoBootstrap } from "../../../src/replication/raft/auto/auto-bootstrap.ts";
-import { RecordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
+import { recordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
 import type { AutoClient, AutoFlags, Unjoined } from "../../../src/replication/raft/auto/protocol.ts";
 import { SplitBrainMonitor } from "../../../src/replication/raft/auto/validate-local-state.ts";
 import type { RaftServer, RaftServerOptions } from "../../../src/server/raft-server.ts";
@@ -73,10 +73,10 @@ export class SimAutoHost {
       {
         flags: inputs.flags,
         replacesData: true,
-        forceNewCluster: false,
-        record: new RecordFile(
+        record: recordFile(
           () => member.disk,
           recordDir,
+          "bootstrap.json",
           () => `${member.name} ${random.below(2 ** 32)}`,
         ),
         clock: member.clock!,
@@ -86,14 +86,13 @@ export class SimAutoHost {
         open: async () => {
           const options = await makeOptions();
           await member.disk.makeDir(recordDir);
-          return options;
+          return options.hasWal || options.stores.current.position.appliedIndex > 0 ? options : undefined;
         },
-        isEmpty: async ({ hasWal, stores }) => !hasWal && stores.current.position.appliedIndex === 0,
-        close: async () => {},
         prepareReplacement: () => member.disk.makeDir(recordDir),
         quarantine: async () => {
           member.replaceDisk();
           this.restartCause = undefined;
+          await member.disk.makeDir(recordDir);
         },
         listen: async () => ({ publish, callers, close: async () => publish(undefined) }),
         discover: async () => ({
@@ -101,7 +100,8 @@ export class SimAutoHost {
           client,
           joinExisting: () => Promise.reject(new Error("all members run with auto")),
         }),
-        start: (options, start) => this.#start(options, inputs.patchStart(start), client),
+        start: async (options, start) =>
+          this.#start(options ?? (await makeOptions()), inputs.patchStart(start), client),
       },
       this.restartCause,
     );
@@ -116,7 +116,7 @@ export class SimAutoHost {
       initialCluster: async () => urlsByName,
       initialClusterToken: token,
       identity,
-      validate: (local) => start.validate(local, client),
+      validate: (local, isForced) => start.validate(local, client, isForced),
     });
     this.monitor = new SplitBrainMonitor({ ...options, server, flags, client });
     return server;

@@ -25,7 +25,6 @@ const settings: BackupSettings = {
   retentionMs: 0,
   snapshotsMax: 0,
   timelineFilesMax: 4096,
-  isForcedCluster: false,
 };
 
 /** The size of every snapshot. */

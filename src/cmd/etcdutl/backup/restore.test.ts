@@ -84,9 +84,9 @@ describe("etclite utl restore", () => {
       out,
       /\nFirst change not restored, at 2026-12-23T12:00:04\.000Z: delete_range:<key:"\\000" range_end:"\\000">\n/,
     );
-    assert.match(out, /The revision was bumped to 1000000003/);
+    assert.match(out, /The revision was bumped to 1000000000003/);
     const hash = JSON.parse((await utl("hashkv", dir, "-w", "json")).out);
-    assert.deepEqual([hash.hashRevision, hash.compactRevision], [1_000_000_003, 1_000_000_003]);
+    assert.deepEqual([hash.hashRevision, hash.compactRevision], [1_000_000_000_003, 1_000_000_000_003]);
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
   });
 

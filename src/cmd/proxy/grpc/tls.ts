@@ -1,10 +1,12 @@
 /** TLS configuration for the proxy's listener and for its upstream connections. */
+
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ConnectionOptions } from "node:tls";
 import { cipherSuites } from "../../../config/cipher-suites.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { names } from "../../../server/datadir/layout.ts";
 import { selfSigned } from "../../../transport/tls/self-signed.ts";
 import { TlsIdentity } from "../../../transport/tls/tls-identity.ts";
 import { type TlsSettings, withoutTls } from "../../../transport/tls/tls-settings.ts";
@@ -22,7 +24,7 @@ export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsI
   if (!hasFiles && !flags.bool("auto-tls")) return undefined;
   if (!hasFiles) {
     files = await selfSigned({
-      dir: join(flags.string("data-dir"), "fixtures", "proxy"),
+      dir: join(flags.string("data-dir"), names.fixtures, "proxy"),
       hosts: [hostOf(flags.string("listen-addr"))],
       validityYears: Number(flags.uint("self-signed-cert-validity")),
       logger,

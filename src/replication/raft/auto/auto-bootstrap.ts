@@ -38,7 +38,7 @@ export interface AutoStart {
   /** Replaces `--initial-cluster` and `--initial-cluster-token` if this member took part in the bootstrap decision. */
   readonly initialCluster: { readonly urlsByName: UrlsByName; readonly token: string } | undefined;
   /** Must be called before Raft starts on existing data. See `validateLocalState`. */
-  readonly validate: (local: LocalState, client: AutoClient) => Promise<void>;
+  readonly validate: (local: LocalState, client: AutoClient, isForced: boolean) => Promise<void>;
 }
 
 /** The disk, network and server of one member. `Data` is an open data directory. */
@@ -46,17 +46,14 @@ export interface AutoHost<Data, Server> {
   readonly flags: AutoFlags;
   /** `--replace-corrupt-data`. */
   readonly replacesData: boolean;
-  readonly forceNewCluster: boolean;
   readonly record: RecordStore;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isStopped: () => boolean;
   /** Undefined if a new cluster starts empty, whatever a backup holds. */
   readonly restorer?: Restorer | undefined;
-  open(): Promise<Data>;
-  isEmpty(data: Data): Promise<boolean>;
-  /** Closes a data directory that was not passed to `start`. */
-  close(data: Data): Promise<void>;
+  /** Resolves with undefined if the data directory has no data. */
+  open(): Promise<Data | undefined>;
   /** Rejects if the disk lacks space for a copy of the cluster's data in addition to the unusable data. */
   prepareReplacement(): Promise<void>;
   /** Moves the unusable data out of the way. */
@@ -64,21 +61,20 @@ export interface AutoHost<Data, Server> {
   listen(): Promise<BootstrapListener>;
   /** Resolves `--initial-cluster`, which may wait for DNS, and returns a client for its members. */
   discover(): Promise<Pick<ResolveOptions, "client" | "joinExisting"> & { readonly urlsByName: UrlsByName }>;
-  /** Starts the server. Takes ownership of `data`, even if it rejects. */
-  start(data: Data, start: AutoStart): Promise<Server>;
+  /** Starts the server. Takes ownership of `data`, even if it rejects, or creates it. */
+  start(data: Data | undefined, start: AutoStart): Promise<Server>;
 }
 
 type State<Data, Server> =
-  /** Opens the data directory. `identity` is set after its data was quarantined. */
-  | { readonly name: "opening"; readonly identity?: Identity }
+  | { readonly name: "opening" }
   /** The data directory is empty: bootstrap a cluster or join one. */
-  | { readonly name: "unjoined"; readonly data: Data }
+  | { readonly name: "unjoined" }
   /** All members are empty, and the backup target may not be: restore it as a single-member cluster. */
   | { readonly name: "restoring" }
   /** The data is unusable: join under a new ID, then quarantine it. */
   | { readonly name: "replacing"; readonly cause: Error }
   /** Validates existing data against the peers, and starts the server. */
-  | { readonly name: "starting"; readonly data: Data; readonly identity?: Identity | undefined }
+  | { readonly name: "starting"; readonly data?: Data; readonly identity?: Identity }
   | { readonly name: "started"; readonly server: Server }
   | { readonly name: "stopped" };
 
@@ -113,17 +109,12 @@ async function step<Data, Server>(
 ): Promise<State<Data, Server>> {
   switch (state.name) {
     case "opening": {
-      const { identity } = state;
       const data = await host.open();
-      const needsIdentity = identity === undefined && (await host.isEmpty(data));
-      return needsIdentity ? { name: "unjoined", data } : { name: "starting", data, identity };
+      return data === undefined ? { name: "unjoined" } : { name: "starting", data };
     }
     case "unjoined": {
-      const { data } = state;
-      const identity = await closingOnError(host, data, listening(host, false, resolveIdentity));
-      if (identity !== undefined) return { name: "starting", data, identity };
-      await host.close(data);
-      return { name: "restoring" };
+      const identity = await listening(host, false, resolveIdentity);
+      return identity === undefined ? { name: "restoring" } : { name: "starting", identity };
     }
     case "restoring":
       await listening(host, false, (options) => {
@@ -144,11 +135,11 @@ async function step<Data, Server>(
       const identity = await listening(host, true, (options) => resolveIdentity({ ...options, isStopped }));
       if (identity === undefined) return { name: "opening" };
       await host.quarantine();
-      return { name: "opening", identity };
+      return { name: "starting", identity };
     }
     case "starting": {
       const { data, identity } = state;
-      const decision = (await closingOnError(host, data, host.record.read()))?.decision;
+      const decision = (await host.record.read())?.decision;
       const server = await host.start(data, {
         identity,
         settings: {
@@ -158,23 +149,10 @@ async function step<Data, Server>(
           decision,
         },
         initialCluster: decision && clusterOf(decision, host.flags.token),
-        validate: (local, client) => validate(host, local, client),
+        validate: (local, client, isForced) => validate(host, local, client, isForced),
       });
       return { name: "started", server };
     }
-  }
-}
-
-async function closingOnError<Data, T>(
-  host: AutoHost<Data, unknown>,
-  data: Data,
-  work: Promise<T>,
-): Promise<T> {
-  try {
-    return await work;
-  } catch (error) {
-    await host.close(data);
-    throw error;
   }
 }
 
@@ -201,6 +179,7 @@ async function validate<Data>(
   host: AutoHost<Data, unknown>,
   local: LocalState,
   client: AutoClient,
+  forceNewCluster: boolean,
 ): Promise<void> {
   let listener: BootstrapListener | undefined;
   const publish = async (claim: Claim) => {
@@ -209,7 +188,7 @@ async function validate<Data>(
     listener.publish({ kind: "unjoined", ...header, nonce: "", hasData: true, decision: undefined, claim });
   };
   try {
-    await validateLocalState(local, { ...host, client, publish });
+    await validateLocalState(local, { ...host, client, publish, forceNewCluster });
   } finally {
     await listener?.close();
   }

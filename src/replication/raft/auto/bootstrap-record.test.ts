@@ -1,23 +1,26 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { replaceFile } from "../../../lib/disk.ts";
+import { readFile, replaceFile } from "../../../lib/disk.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
-import { RecordFile } from "./bootstrap-record.ts";
+import { recordFile } from "./bootstrap-record.ts";
 
-it("takes over the record of an earlier build", async () => {
+it("reads a record without a checksum, and treats a corrupt one as missing", async () => {
   const disk = new FaultDisk();
   await disk.makeDir("/member");
-  const members = '[{"name":"a","ticket":"n","peerUrls":["http://a:2380"]}]';
-  const text = `{"ticket":"n","founding":${members},"refusal":"removed","yielded":true}\n`;
-  await replaceFile(disk, "/member", "founding", text);
-  const file = new RecordFile(() => disk, "/member", assert.fail);
-  const decision = [{ name: "a", nonce: "n", peerUrls: ["http://a:2380"] }];
-  const record = { nonce: "n", decision, rejection: "removed", hasYielded: true };
-  assert.deepEqual(await file.read(), record);
-
-  await file.update({ hasYielded: false });
-  assert.deepEqual(await disk.list("/member"), ["bootstrap.json"]);
-  // A crash can leave both files.
-  await replaceFile(disk, "/member", "founding", text);
-  assert.deepEqual(await file.read(), { ...record, hasYielded: false });
+  const file = recordFile(() => disk, "/member", "record", assert.fail);
+  assert.equal(await file.read(), undefined);
+  await replaceFile(disk, "/member", "record", '{"nonce":"first"}\n');
+  await file.update({ hasYielded: true });
+  assert.deepEqual(await file.read(), { nonce: "first", hasYielded: true });
+  const text = new TextDecoder().decode(await readFile(disk, "/member/record"));
+  for (const corrupt of [
+    "",
+    "0",
+    "\0".repeat(text.length),
+    text.slice(0, -5),
+    text.replace("first", "firsu"),
+  ]) {
+    await replaceFile(disk, "/member", "record", corrupt);
+    assert.equal(await file.read(), undefined, corrupt);
+  }
 });

@@ -5,6 +5,7 @@ import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
+import type { HistoryEnd } from "../../../state/membership/cluster.ts";
 import { computeClusterId, type Member } from "../../../state/membership/member.ts";
 import type { RequestOrigin } from "../../../state/requests/request-kind.ts";
 import { initialMembers, sha1 } from "../../initial-members.ts";
@@ -70,6 +71,7 @@ export interface Joined extends StatusHeader {
    * acknowledged write.
    */
   readonly last: LogEnd;
+  readonly lastBreak?: HistoryEnd | undefined;
   /** What the responder knows about the caller's member ID. */
   readonly caller: {
     readonly isRemoved: boolean;

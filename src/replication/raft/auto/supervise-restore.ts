@@ -30,7 +30,7 @@ export type PeerData = "none" | "some" | LogFields;
  * shutdown request it does not wait for the target, which may hang.
  */
 export async function superviseRestore(
-  restorer: Restorer,
+  restorer: Pick<Restorer, "restore" | "hasData">,
   { clock, logger, isStopped }: { clock: Clock; logger: Logger; isStopped: () => boolean },
   poll: () => Promise<PeerData> = async () => "none",
 ): Promise<void> {

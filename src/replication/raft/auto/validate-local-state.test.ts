@@ -43,6 +43,7 @@ const own: LocalState = {
   cluster: { members: () => both, isRemoved: () => false },
   isSingleMember: false,
   hasRemovedMembers: false,
+  revisionMax: 1,
   isUnusedRestore: false,
   markRecovering: async () => {},
 };
@@ -141,6 +142,18 @@ async function outcome(
   }
   return started;
 }
+
+it("a member that a forced start has removed keeps its later writes", async () => {
+  const caller = { isRemoved: true, isConnected: false, matchIndex: 0 as RaftIndex };
+  const forced = joined({ caller, lastBreak: { index: 4, revision: 3 } });
+  assert.match(
+    await outcome({ ...own, revisionMax: 4 }, forced),
+    /forced at revision 3, and this member has later writes/,
+  );
+  assert.match(await outcome({ ...own, revisionMax: 3 }, forced), /has removed member 2$/);
+  const last = { ...own.last, index: 1_000_000_010 as RaftIndex };
+  assert.match(await outcome({ ...own, last, revisionMax: 1_000_000_004 }, forced), /has removed member 2$/);
+});
 
 const elsewhere = joined({
   clusterId: 7n as ClusterId,

@@ -13,8 +13,10 @@ import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../../state/membership/member.ts";
+import { jumpRevisions } from "../../../state/mvcc/types.ts";
 import type { WalContents } from "../../../storage/wal/wal.ts";
 import { WalCorruptError } from "../../../storage/wal/wal.ts";
+import { revisionBound } from "../break-history.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
 import {
   type AutoClient,
@@ -55,6 +57,8 @@ interface LocalCluster {
 /** What a member finds in its data directory. */
 export interface LocalState extends LocalCluster {
   readonly last: LogEnd;
+  /** An upper bound of the revision after `last`. */
+  readonly revisionMax: number;
   /** Whether a member was ever removed: `--initial-cluster` may then list hosts that are gone. */
   readonly hasRemovedMembers: boolean;
   /** Whether the data was restored and no server has run on it since, so that it holds no writes of its own. */
@@ -67,7 +71,7 @@ export interface LocalState extends LocalCluster {
 export function localStateOf(
   cluster: Cluster,
   wal: Pick<WalContents, "entries" | "hardState" | "lastTerm" | "lastIndex">,
-  appliedIndex: RaftIndex,
+  { appliedIndex, revision }: { readonly appliedIndex: RaftIndex; readonly revision: number },
 ): Omit<LocalState, "markRecovering"> {
   const { localId } = cluster;
   const ids = new Set(cluster.members().map(({ id }) => id));
@@ -82,6 +86,7 @@ export function localStateOf(
     clusterId: cluster.id,
     cluster,
     last: { term: wal.lastTerm, index: wal.lastIndex },
+    revisionMax: revisionBound(revision, unapplied),
     // Without a hard state, the first WAL write was interrupted and the entries list only some of the initial members.
     isSingleMember: ids.size === 1 && ids.has(localId) && wal.hardState !== undefined,
     hasRemovedMembers,
@@ -246,7 +251,17 @@ function acknowledgedIndex({ localId, clusterId }: LocalState, peers: readonly P
 function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict {
   const { localId, clusterId, last } = local;
   const views = sameCluster(clusterId, peers).map(({ status }) => status.caller);
-  if (views.some(({ isRemoved }) => isRemoved)) {
+  const remover = sameCluster(clusterId, peers).find(({ status }) => status.caller.isRemoved);
+  const end = remover?.status.lastBreak;
+  // Data from after the break has a far higher index.
+  if (end && local.revisionMax > end.revision && last.index < end.index + jumpRevisions) {
+    const reason =
+      `${remover.name} continues a cluster that was forced at revision ${end.revision}, and this member has later writes. To join ` +
+      "that cluster without them, move this member's data directory aside. To keep them, stop that cluster, move its data " +
+      "directories aside, and start this member once with --force-new-cluster";
+    return { kind: "wait", reason };
+  }
+  if (remover !== undefined) {
     return {
       kind: "replace",
       reason: `the cluster has removed member ${formatId(localId)}`,

@@ -6,6 +6,7 @@ import { after, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
 
+const segment = "0000000000000000-0000000000000001.wal";
 const root = mkdtempSync(join(tmpdir(), "etclite-aside-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
@@ -18,12 +19,12 @@ it("two quarantines in the same second keep both sets of data", async () => {
     mkdirSync(join(member, "store"), { recursive: true });
     mkdirSync(join(member, "log"), { recursive: true });
     writeFileSync(join(member, "store", "store.db"), text);
-    writeFileSync(join(member, "log", "0.wal"), text);
+    writeFileSync(join(member, "log", segment), text);
     kept.push(...(await quarantineDataDir(configFromObject({ dataDir }), now)));
     assert.equal(existsSync(join(member, "store")), false);
   }
   const textIn = (dir: string) =>
-    ["0.wal", "store/store.db"].flatMap((name) => {
+    [segment, "store/store.db"].flatMap((name) => {
       const path = join(dir, name);
       return existsSync(path) ? [readFileSync(path, "utf8")] : [];
     });

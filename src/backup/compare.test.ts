@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { readCatalog } from "./catalog.ts";
+import { compareWithBackup, type LocalHistory } from "./compare.ts";
+import { link, TestBackup } from "./testing/test-backup.ts";
+
+const ours = { memberName: "a", tokenDigest: "ours" };
+const site = { memberNames: ["a"], tokenDigest: "ours" };
+
+/** Compares data that ends at `index`. A listing of only the ends must give the same result as a complete one. */
+async function verdict(
+  { target }: TestBackup,
+  index: number,
+  local: Partial<LocalHistory> = {},
+): Promise<string> {
+  const results = [];
+  for (const endsOnly of [true, false]) {
+    const { histories } = await readCatalog(target, { endsOnly });
+    const { staleness } = compareWithBackup(histories, {
+      site,
+      checkpoint: {},
+      record: {},
+      index,
+      revision: 10 * index,
+      ...local,
+    });
+    results.push(staleness === undefined ? "current" : staleness.isContained ? "behind" : "diverged");
+  }
+  assert.equal(results[0], results[1]);
+  return results[0]!;
+}
+
+function withHistory() {
+  const backup = new TestBackup();
+  const epoch = { id: "first", replaces: [] };
+  const first = backup.timeline({ ...ours, epoch }, "snapshot 10", "entries 11-20");
+  const last = backup.timeline({ ...ours, epoch, parent: link(first, 20) }, "entries 21-30");
+  return { backup, epoch, first, last };
+}
+
+describe("compareWithBackup", () => {
+  it("finds an old copy by its timeline, or by its epoch after that timeline has expired", async () => {
+    const { backup, epoch, first, last } = withHistory();
+    backup.timeline({ ...ours, epoch, parent: link(last, 30) });
+    for (const checkpoint of [{ written: link(first, 20) }, { written: link("expired", 5), epoch }]) {
+      assert.equal(await verdict(backup, 29, { checkpoint }), "behind");
+      assert.equal(await verdict(backup, 30, { checkpoint }), "current");
+    }
+  });
+
+  it("never treats unidentified data as contained, and ignores other clusters", async () => {
+    const { backup } = withHistory();
+    backup.timeline({ ...ours, tokenDigest: "theirs" }, "snapshot 500");
+    backup.timeline({ ...ours, memberName: "b" }, "snapshot 600");
+    assert.deepEqual([await verdict(backup, 29), await verdict(backup, 30)], ["diverged", "current"]);
+  });
+
+  it("recognizes data without a checkpoint by a unique cluster ID", async () => {
+    assert.equal(await verdict(withHistory().backup, 29, { uniqueClusterId: "1" }), "behind");
+  });
+
+  it("compares the position before a break or an offline start", async () => {
+    const { backup, first } = withHistory();
+    const local = {
+      checkpoint: { written: link(first, 20) },
+      record: { uncompared: { index: 20, revision: 200, idleRevision: 10_200 } },
+    };
+    assert.deepEqual(
+      [await verdict(backup, 1020, local), await verdict(backup, 1021, local)],
+      ["behind", "diverged"],
+    );
+  });
+
+  it("notices a replacement, unless that is empty or the replaced history has grown", async () => {
+    for (const [index, files, expected] of [
+      [30, ["snapshot 1000"], ["behind", "diverged"]],
+      [30, [], ["current", "current"]],
+      [29, ["snapshot 1000"], ["current", "current"]],
+    ] as const) {
+      const { backup, last } = withHistory();
+      backup.timeline({ epoch: { id: "second", replaces: [link(last, index)] } }, ...files);
+      const local = { checkpoint: { written: link(last, 30) } };
+      assert.deepEqual([await verdict(backup, 30, local), await verdict(backup, 31, local)], expected);
+    }
+  });
+
+  it("accepts an operator's restore of an earlier state only once", async () => {
+    const { backup, last } = withHistory();
+    const local = { record: { epochId: "second" } };
+    assert.equal(await verdict(backup, 5, local), "current");
+    backup.timeline({ ...ours, epoch: { id: "second", replaces: [link(last, 30)] } }, "snapshot 1000");
+    assert.equal(await verdict(backup, 5, local), "behind");
+  });
+});

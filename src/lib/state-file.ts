@@ -1,0 +1,21 @@
+/** The format of the small files in a data directory: one line of JSON, whose last field is a checksum of the others. */
+import { crc32cOfView } from "./crc32c.ts";
+import { encodeUtf8 } from "./utf8.ts";
+
+function checksumOf(fields: object): number {
+  const { buffer, byteOffset, length } = encodeUtf8(JSON.stringify(fields));
+  return crc32cOfView(new DataView(buffer, byteOffset, length), 0, length);
+}
+
+export const encodeState = (fields: object): string =>
+  `${JSON.stringify({ ...fields, crc: checksumOf(fields) })}\n`;
+
+/** Returns undefined if `text` is corrupt. Files of earlier builds have no checksum. */
+export function decodeState<T>(text: string): T | undefined {
+  try {
+    const { crc, ...fields } = JSON.parse(text);
+    return text.startsWith("{") && (crc === undefined || crc === checksumOf(fields)) ? fields : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The one operation by which a member continues from data that may lack acknowledged writes: after a forced start, a lost WAL
+ * tail or a repair, and when an operator prefers the data to a later backup.
+ */
+
+import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { lastBreakRow } from "../../state/membership/cluster.ts";
+import { jumpRevisions } from "../../state/mvcc/types.ts";
+import { requestKinds } from "../../state/requests/all-kinds.ts";
+import { bumpedTo } from "../../state/snapshot/file-rows.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+
+const { put, deleteRange, txn, leaseRevoke } = requestKinds;
+const writeFields = [put, deleteRange, txn, leaseRevoke].map(({ field }) => field);
+
+export interface HistoryBreak {
+  /** The end of the old history. */
+  readonly index: number;
+  readonly revision: number;
+  readonly raisedTo: number;
+}
+
+export interface BreakOptions {
+  /** The highest revision that is known to have been issued elsewhere. */
+  readonly issuedRevision?: number | undefined;
+  /** Records the break durably for the backup, before it happens. */
+  readonly onBreak?: ((made: HistoryBreak) => Promise<void>) | undefined;
+}
+
+/** Returns an upper bound of the revision after `entries`, without applying them. */
+export function revisionBound(revision: number, entries: readonly Entry[]): number {
+  const mayWrite = ({ type, data }: Entry) => {
+    if (type !== EntryType.normal || data.length === 0) return false;
+    const { body } = decodeRaftRequest(data);
+    return body.kind === "request" && writeFields.includes(body.field);
+  };
+  return revision + entries.filter(mayWrite).length;
+}
+
+/** Whether `revision` is also above the writes that may have followed `issuedRevision` unseen. */
+export const isFarAbove = (revision: number, issuedRevision: number): boolean =>
+  revision > issuedRevision + jumpRevisions / 2;
+
+/**
+ * Durably moves the revision and the index of a sole voter's database far ahead, so that neither is used twice, and records where
+ * the old history ended. Learners and the backup then start again from a snapshot.
+ * @param endIndex The last entry of the old history that the database contains.
+ */
+export async function breakHistory(
+  backend: Backend,
+  term: Term,
+  { issuedRevision = 0, onBreak }: BreakOptions,
+  endIndex: number = backend.position.appliedIndex,
+): Promise<void> {
+  const { position } = backend;
+  const isOneJump = isFarAbove(position.revision + jumpRevisions, issuedRevision);
+  const revision = ((isOneJump ? position.revision : issuedRevision) + jumpRevisions) as Revision;
+  const end = { index: endIndex, revision: position.revision };
+  await onBreak?.({ ...end, raisedTo: revision });
+  await backend.write({
+    appliedIndex: (position.appliedIndex + jumpRevisions) as RaftIndex,
+    appliedTerm: term,
+    revision,
+    // A watcher that has seen a lost revision is recognized only within one jump.
+    compactRevision: isOneJump ? position.compactRevision : revision,
+    versions: [bumpedTo(revision)],
+    meta: [lastBreakRow(end)],
+    // As an import, the marker may follow one from an earlier jump or a restore.
+    isImport: true,
+  });
+  await backend.sync();
+}

@@ -1,0 +1,98 @@
+/**
+ * What a member has yet to settle with its backup. The file exists only from a break in the history, or from a start without a
+ * response from the target, until the next upload.
+ */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { replaceFile } from "../../lib/disk.ts";
+import { chownTreeToDirOwner } from "../../lib/runtime/dir-owner.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { randomU64 } from "../../lib/runtime/random.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import { encodeState } from "../../lib/state-file.ts";
+import type { HistoryBreak } from "../../replication/raft/break-history.ts";
+import { names } from "./layout.ts";
+
+/** The backup has writes that this member lacks. */
+export interface Staleness {
+  readonly reason: string;
+  /** Whether the backup also has all of this member's writes, so that a restore loses nothing. */
+  readonly isContained: boolean;
+}
+
+export interface HistoryRecord {
+  /** The ID of the epoch that a break has started. The backup does not know yet what it replaces. */
+  readonly epochId?: string | undefined;
+  /** Where the data ended when the member first ran, or broke its history, without a comparison with the backup. */
+  readonly uncompared?: Uncompared | undefined;
+  /** The result of the last comparison. It still applies while the target does not respond. */
+  readonly staleness?: Staleness | undefined;
+}
+
+interface Uncompared {
+  readonly index: number;
+  readonly revision: number;
+  /** The revision that the member has for as long as it accepts no write. */
+  readonly idleRevision: number;
+}
+
+export const newEpochId = (): string => randomU64().toString(16);
+
+/** A missing or corrupt file gives an empty record. */
+export async function readHistoryRecord(member: string): Promise<HistoryRecord> {
+  return (await readState<HistoryRecord>(nodeDisk, join(member, names.historyRecord))).value ?? {};
+}
+
+/** Durable when it resolves. An empty record removes the file, which needs no disk space. */
+export async function writeHistoryRecord(member: string, record: HistoryRecord): Promise<void> {
+  const path = join(member, names.historyRecord);
+  if (Object.values(record).some(Boolean)) {
+    await replaceFile(nodeDisk, member, names.historyRecord, encodeState(record));
+    chownTreeToDirOwner(member, path);
+  } else {
+    await rm(path, { force: true });
+    await nodeDisk.syncDir(member);
+  }
+}
+
+/** Call it before the break. Unless `isCompared`, the data up to the break is still compared with the backup. */
+export async function recordBreak(
+  member: string,
+  { index, revision, raisedTo }: HistoryBreak,
+  isCompared = false,
+): Promise<void> {
+  const record = await readHistoryRecord(member);
+  const { uncompared = { index, revision, idleRevision: revision }, staleness } = record;
+  if (isCompared || isChosen(record)) return writeHistoryRecord(member, { epochId: newEpochId() });
+  const idleRevision = revision > uncompared.idleRevision ? uncompared.idleRevision : raisedTo;
+  await writeHistoryRecord(member, {
+    epochId: newEpochId(),
+    uncompared: { ...uncompared, idleRevision },
+    staleness,
+  });
+}
+
+/** Whether the data is meant to replace whatever the backup has, as after a restore by an operator. */
+export const isChosen = ({ epochId, uncompared }: HistoryRecord): boolean =>
+  epochId !== undefined && uncompared === undefined;
+
+/** What a restore must preserve of the data that it replaces. */
+export interface ReplacedData {
+  /** The backup must reach this revision. */
+  readonly revision: number;
+  readonly isForced: boolean;
+  readonly hasRemovedMembers: boolean;
+}
+
+/** The member must not serve its data. `data` is undefined if it was running, and must start again to find out more. */
+export class StaleDataError extends Error {
+  readonly staleness: Staleness;
+  readonly data: ReplacedData | undefined;
+
+  constructor(member: string, staleness: Staleness, data?: ReplacedData) {
+    const both = staleness.isContained ? "" : ". This data may also have writes that the backup lacks";
+    super(`the backup has writes that ${member} lacks: ${staleness.reason}${both}`);
+    this.staleness = staleness;
+    this.data = data;
+  }
+}

@@ -1,0 +1,135 @@
+/** Finds out what a data directory contains, without changing it. The server and the offline tools decide from the result. */
+import { readdir, stat } from "node:fs/promises";
+import { join, sep } from "node:path";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
+import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
+import { parseSegmentName } from "../../storage/wal/segment-name.ts";
+import { databaseIn, etcdWalIn, isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+import {
+  type DataPaths,
+  databaseNames,
+  type EntryKind,
+  incompleteMarker,
+  kindOf,
+  type MemberDirs,
+  memberDirOf,
+  names,
+  type Operation,
+  resolveDataPaths,
+  stagingNames,
+} from "./layout.ts";
+import { readBinding, type WalBinding } from "./wal-binding.ts";
+
+export interface Entry {
+  readonly path: string;
+  readonly name: string;
+  readonly kind: EntryKind;
+}
+
+export interface Database {
+  readonly dir: string;
+  /** The total size of its files. */
+  readonly bytes: number;
+  /** False if SQLite's file is missing or empty. */
+  readonly hasFile: boolean;
+}
+
+export interface Inventory extends DataPaths, WalBinding {
+  readonly dataDir: string;
+  readonly member: string;
+  /** Everything directly in `member`, `stores` and `log`. */
+  readonly entries: readonly Entry[];
+  /** Operations that are running, have failed or were interrupted. */
+  readonly operations: readonly Operation[];
+  /** The complete databases. There are two for a short time after a leader's snapshot has arrived. */
+  readonly databases: readonly Database[];
+  readonly hasWal: boolean;
+  /** Whether the WAL's directory is inside that of the databases, so that it cannot be another member's. */
+  readonly isWalInside: boolean;
+  /** Whether a small file shows that a server has run here. */
+  readonly hasRun: boolean;
+  /** Whether this is the cache of a shared log, which has no WAL. */
+  readonly isCache: boolean;
+  readonly etcd: "none" | "data" | "converting" | "WAL only";
+}
+
+export const hasEntry = ({ entries }: Pick<Inventory, "entries">, name: string): boolean =>
+  entries.some((entry) => entry.name === name);
+
+export const entriesOfKind = ({ entries }: Inventory, ...kinds: readonly EntryKind[]): Entry[] =>
+  kinds.flatMap((kind) => entries.filter((entry) => entry.kind === kind));
+
+/** A missing directory counts as empty. @throws the system's error if one cannot be read. */
+export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<Inventory> {
+  const member = memberDirOf(dataDir);
+  const paths = await resolveDataPaths(dataDir, walDir);
+  const entries: Entry[] = [];
+  const dirs = { member, ...paths };
+  for (const dir of new Set(Object.values(dirs))) {
+    for (const name of await list(dir))
+      entries.push({ path: join(dir, name), name, kind: kindOf(dirs, dir, name) });
+  }
+  const has = (path: string) => entries.some((entry) => entry.path === path);
+  const complete = databaseNames
+    .map((name) => join(paths.stores, name))
+    .filter((dir) => has(dir) && !has(incompleteMarker(dir)));
+  const [operations, binding, record, databases, etcd] = await Promise.all([
+    findOperations(dataDir),
+    readBinding(paths),
+    readState<BootstrapRecord>(nodeDisk, join(member, names.bootstrapRecord)),
+    Promise.all(complete.map(describeDatabase)),
+    findEtcd(member),
+  ]);
+  return {
+    dataDir,
+    ...dirs,
+    ...binding,
+    entries,
+    databases,
+    etcd,
+    operations,
+    hasWal: entries.some(({ kind, name }) => kind === "WAL" && parseSegmentName(name) !== undefined),
+    isWalInside: `${paths.log}${sep}`.startsWith(`${paths.stores}${sep}`),
+    hasRun:
+      record.value?.hasRun === true ||
+      entries.some(({ kind, name }) => kind === "identity" && name !== names.bootstrapRecord),
+    isCache: has(join(member, names.sharedLogMarker)),
+  };
+}
+
+export async function findOperations(dataDir: string): Promise<Operation[]> {
+  const found = await list(dataDir);
+  return (Object.keys(stagingNames) as Operation[]).filter((name) => found.includes(stagingNames[name]));
+}
+
+async function list(dir: string): Promise<string[]> {
+  const found = await readdir(dir).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOENT" && error.code !== "ENOTDIR") throw error;
+    return [];
+  });
+  return found.sort();
+}
+
+async function describeDatabase(dir: string): Promise<Database> {
+  const files = await list(dir);
+  // A running server removes files.
+  const sizes = await Promise.all(
+    files.map(async (name) => (await stat(join(dir, name)).catch(() => undefined))?.size),
+  );
+  const bytes = sizes.reduce<number>((sum, size = 0) => sum + size, 0);
+  return {
+    dir,
+    bytes,
+    hasFile: files.includes(databaseFileName) && sizes[files.indexOf(databaseFileName)] !== 0,
+  };
+}
+
+async function findEtcd(member: string): Promise<Inventory["etcd"]> {
+  if (await isBeingAdopted(member)) return "converting";
+  if (await isEtcdMember(member)) return "data";
+  const hasWal = (await list(etcdWalIn(member))).some((name) => parseSegmentName(name) !== undefined);
+  return hasWal && !(await exists(databaseIn(member))) ? "WAL only" : "none";
+}

@@ -1,0 +1,136 @@
+/**
+ * Decides how a member starts. Every function here is pure; the server performs the result, and `utl check` prints it.
+ * docs/operations/data-directory.md has the same rules as tables.
+ */
+import { createHash } from "node:crypto";
+import { join, resolve } from "node:path";
+import { backupOnEmptyOf, listsOneMember } from "../../config/bootstrap.ts";
+import type { Config } from "../../config/config.ts";
+import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
+import { databaseIn, etcdWalIn } from "./etcd-guard-file.ts";
+import type { Staleness } from "./history-record.ts";
+import { type Entry, entriesOfKind, hasEntry, type Inventory } from "./inventory.ts";
+import { names, type Operation, stagingDirOf } from "./layout.ts";
+
+export type StartSettings = Pick<
+  Config,
+  "name" | "initialClusterToken" | "dataDir" | "sharedLog" | "forceNewCluster"
+>;
+
+/** After any step but the last three, the member takes a new inventory and decides again. */
+export type StartStep =
+  | { readonly action: "discard restore" | "finish repair" | "convert" }
+  | { readonly action: "set aside"; readonly entries: readonly Entry[]; readonly reason: string }
+  /** `error` is a LostDataError if `planRecovery` applies. */
+  | { readonly action: "refuse"; readonly error: Error }
+  /** There is no data. The peers and the backup decide whether the member bootstraps, joins or restores. */
+  | { readonly action: "create" }
+  /** replication/raft/reconcile.ts then compares the database with the WAL. */
+  | { readonly action: "open"; readonly isForced: boolean };
+
+export function planStart(found: Inventory, settings: StartSettings): StartStep {
+  const { databases, member } = found;
+  const refuse = (error: Error) => ({ action: "refuse", error }) as const;
+  if (found.operations.includes("automatic restore")) return { action: "discard restore" };
+  const unsuitable = incompleteError(found) ?? logKindError(found, settings);
+  if (unsuitable) return refuse(unsuitable);
+  if (hasEntry(found, names.repaired)) return { action: "finish repair" };
+  if (found.etcd === "data" || found.etcd === "converting") return { action: "convert" };
+  if (found.etcd === "WAL only" && databases.length === 0) {
+    const problem = `${etcdWalIn(member)} contains an etcd WAL, but its database, ${databaseIn(member)}, is missing`;
+    return refuse(new Error(`${problem}: mount its disk, or move the WAL away`));
+  }
+  // A flag that stays in a configuration file must not remove the members that have joined since.
+  const isForced =
+    hasEntry(found, names.forcing) || (settings.forceNewCluster && !hasEntry(found, names.forced));
+  const unbound = bindingError(found, walUserOf(settings), isForced);
+  if (unbound) return refuse(unbound);
+  // SQLite would create a new file there, and discard the others.
+  const remains = databases.find(({ hasFile, bytes }) => !hasFile && bytes > 0);
+  if (remains) {
+    const entries = found.entries.filter(({ path }) => path === remains.dir);
+    return {
+      action: "set aside",
+      entries,
+      reason: `the database file in ${remains.dir} is missing or empty`,
+    };
+  }
+  if (databases.length > 0 || found.hasWal) return { action: "open", isForced };
+  if (!found.hasRun || found.isCache) return { action: "create" };
+  const reason = "the database and the WAL that these files describe are gone";
+  return { action: "set aside", entries: entriesOfKind(found, "WAL", "identity"), reason };
+}
+
+/** Identifies the user of a WAL: names are not unique across clusters, nor paths across containers. */
+export function walUserOf({ name, initialClusterToken, dataDir }: StartSettings): string {
+  const identity = JSON.stringify([name, initialClusterToken, resolve(dataDir)]);
+  return `${createHash("sha256").update(identity).digest("hex")}\n`;
+}
+
+/** Set if a restore, import or export into the data directory is running, has failed or was interrupted. */
+export function incompleteError(
+  { dataDir, operations }: Pick<Inventory, "dataDir" | "operations">,
+  except?: Operation,
+): Error | undefined {
+  const operation = operations.find((name) => name !== except);
+  if (operation === undefined) return undefined;
+  return new Error(
+    `data directory ${dataDir} is incomplete: the ${operation} that writes to it was interrupted, has failed or is still running. ` +
+      `Repeat the ${operation}, or delete ${stagingDirOf(dataDir, operation)} to abandon it`,
+  );
+}
+
+/** Set unless the data directory suits the kind of log that the flags select. */
+export function logKindError(
+  found: Inventory,
+  { sharedLog, forceNewCluster }: StartSettings,
+): Error | undefined {
+  const { dataDir, isCache, etcd } = found;
+  if (sharedLog === "") {
+    if (!isCache || forceNewCluster) return undefined;
+    return new Error(
+      `${dataDir} is the cache of a shared log, and may lack its latest writes: set --shared-log, or use --force-new-cluster ` +
+        "to start a separate Raft cluster from the cached data",
+    );
+  }
+  // A cache is marked before its store is created. A Raft member's WAL may be elsewhere, in `--wal-dir`.
+  if (!found.hasWal && (isCache || found.databases.length === 0) && etcd === "none") return undefined;
+  return new Error(
+    `${dataDir} belongs to a Raft member, but --shared-log is set: use an empty data directory. To move the data, save a ` +
+      "snapshot and load it with `etclite utl snapshot restore --shared-log URL`",
+  );
+}
+
+/** Set if the WAL directory is missing or belongs to another data directory. wal-binding.ts explains the IDs and `user`. */
+export function bindingError(found: Inventory, user?: string, acceptsMissingWal = false): Error | undefined {
+  const { stores, log, storeId, walId, isBound } = found;
+  if (!found.hasWal) {
+    const isMissing = found.databases.length > 0 && storeId !== undefined && !isBound;
+    return isMissing && !acceptsMissingWal ? missingWalError(stores, log) : undefined;
+  }
+  if (walId === undefined || isBound || (storeId === undefined && found.isWalInside)) return undefined;
+  const [storeFile, walFile] = [join(stores, names.storeId), join(log, names.walId)];
+  const problem =
+    storeId === undefined ? `${storeFile} is missing or corrupt` : `${walFile} differs from ${storeFile}`;
+  const message = `the WAL in ${log} belongs to another data directory (${problem}): check --data-dir and --wal-dir, and that both disks are mounted`;
+  if (storeId !== undefined || found.walUser !== user) return new Error(message);
+  return new LostDataError(`${message}. If they are, remove ${walFile} to continue with this WAL`);
+}
+
+/**
+ * What a member does about data that it cannot use. "rejoin" gets a copy from the peers or the shared log, and "heal" repairs the
+ * data or restores the backup.
+ */
+export function planRecovery(config: Config): "rejoin" | "heal" | "none" {
+  if (config.sharedLog !== "") return "rejoin";
+  if (!config.replaceCorruptData) return "none";
+  const isExplicit = config.backupOnEmpty === "restore" && backupOnEmptyOf(config) === "restore";
+  if (isExplicit && listsOneMember(config)) return "heal";
+  return config.initialClusterState === "auto" ? "rejoin" : "none";
+}
+
+/** What a sole or forced voter does if the backup has writes that it lacks. "keep" breaks the history. */
+export function planCatchUp({ isContained }: Staleness, config: Config): "restore" | "wait" | "keep" {
+  if (config.backupOnEmpty === "ignore") return "keep";
+  return isContained && backupOnEmptyOf(config) === "restore" ? "restore" : "wait";
+}

@@ -1,0 +1,111 @@
+/** Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again. */
+import { rm } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import type { Config } from "../../config/config.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import { lockDir } from "../../lib/runtime/dir-lock.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
+import { type FreeBytes, freeOnDisk, spareBytes } from "./import-space.ts";
+import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
+import { dirsOf, isSeparateDisk, type MemberDirs, names, quarantinePrefix } from "./layout.ts";
+
+/**
+ * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those directories. Their parents may
+ * be mount points, which cannot be renamed.
+ */
+export async function setAside(entries: readonly Pick<Entry, "path">[], now = new Date()): Promise<string[]> {
+  const parents = [...new Set(entries.map(({ path }) => dirname(path)))];
+  const name = await freeName(parents, now);
+  for (const { path } of entries) {
+    const to = join(dirname(path), name);
+    await nodeDisk.makeDir(to);
+    await nodeDisk.rename(path, join(to, basename(path)));
+    await nodeDisk.syncDir(to);
+    await nodeDisk.syncDir(dirname(path));
+  }
+  return parents.map((dir) => join(dir, name));
+}
+
+/**
+ * Makes way for a copy of the cluster's data. The WAL moves first, starting with its ID: an interruption then leaves a database without
+ * a WAL, which no server accepts as valid.
+ */
+export async function quarantineDataDir(config: Config, now: Date): Promise<string[]> {
+  const found = await takeInventory(dirsOf(config));
+  // The member of a shared log keeps its identity.
+  const identity = found.isCache ? [] : entriesOfKind(found, "identity");
+  const wal = [
+    ...entriesOfKind(found, "WAL"),
+    ...identity.filter(({ name }) => name === names.walId),
+  ].reverse();
+  return setAside([...new Set([...wal, ...entriesOfKind(found, "database"), ...identity])], now);
+}
+
+/** @throws Error if a new `member` directory would put data on other disks than the operator has chosen. */
+export async function checkReplaceable(
+  { member, stores, log }: Inventory,
+  { walDir }: MemberDirs,
+): Promise<void> {
+  const isPlain = stores === member && log === (walDir ?? join(member, names.wal));
+  if (isPlain && !(await isSeparateDisk(member)) && !(await isSeparateDisk(join(member, names.wal)))) return;
+  throw new Error(
+    `a restore cannot replace ${member}, whose files are linked, mounted or beside etcd's: move it and ${log} aside`,
+  );
+}
+
+/**
+ * Makes way for a restored `member` directory, and returns where the old data is. After an interruption, the member has its old data,
+ * perhaps with a shorter WAL, or none.
+ * @throws DirInUseError if a server or tool uses the directory, or as `checkReplaceable` does.
+ */
+export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
+  const found = await takeInventory(dirs);
+  const { member, entries } = found;
+  if (!(await exists(member))) return [];
+  await checkReplaceable(found, dirs);
+  (await lockDir(member)).release();
+  const own = entries.filter(({ path }) => path.startsWith(member));
+  if (!found.hasRun && own.every(({ kind, name }) => kind === "derived" || name === names.bootstrapRecord)) {
+    await rm(member, { recursive: true });
+    return [];
+  }
+  const wal = found.isWalInside ? [] : entriesOfKind(found, "WAL").reverse();
+  return setAside([...wal, { path: member }]);
+}
+
+/** Adds a counter if the name for this second is taken. */
+async function freeName(dirs: readonly string[], now: Date): Promise<string> {
+  const name = `${quarantinePrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
+  const taken = new Set((await Promise.all(dirs.map((dir) => nodeDisk.list(dir).catch(() => [])))).flat());
+  for (let count = 1; ; count++) {
+    const candidate = count === 1 ? name : `${name}-${count}`;
+    if (!taken.has(candidate)) return candidate;
+  }
+}
+
+/**
+ * Checks that a copy as large as the current backend fits beside it. A disk that keeps corrupting data would
+ * otherwise fill up.
+ * @throws Error if there is not enough disk space. The message suggests what to remove.
+ */
+export async function checkDiskSpaceForSnapshot(
+  config: Config,
+  freeBytes: FreeBytes = freeOnDisk,
+): Promise<void> {
+  if (config.storageBackend === "memory") return;
+  const found = await takeInventory(dirsOf(config));
+  const { stores } = found;
+  const needed = Math.max(0, ...found.databases.map(({ bytes }) => bytes)) + spareBytes;
+  const free = await freeBytes(stores);
+  if (free >= needed) return;
+  const kept = entriesOfKind(found, "quarantine").map(({ path }) => path);
+  const remove =
+    kept.length === 0
+      ? "free disk space there"
+      : `remove earlier quarantined data if it is not needed: rm -r ${kept.join(" ")}`;
+  throw new Error(
+    `this member cannot use its data, and lacks disk space for a copy of the cluster's: about ${humanBytes(needed)} are needed in ` +
+      `${stores}, and ${humanBytes(free)} are free there; ${remove}`,
+  );
+}
