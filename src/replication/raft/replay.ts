@@ -29,9 +29,15 @@ export interface ReplayOptions {
   readonly rejections?: EntryRejections;
   /** Returns the voters after a validated change, for a log that does not follow Raft's rules. */
   readonly votersAfter?: (cluster: Cluster, change: ConfChange) => MemberId[];
+  /** Whether to continue when corruption stops a compaction, as a server does. */
+  readonly skipsCorruptCompaction?: boolean;
 }
 
 const mebibyte = 1024 * 1024;
+/** The replay waits for the backend at most once per this many bytes of entries, however often the log compacts. */
+const batchBytesMin = 64 * 1024;
+/** A transaction takes several times its size, in SQLite's WAL and in the database, so it gets only this part of the spare disk space. */
+const spareFraction = 1 / 8;
 
 const settings: StateMachineSettings = {
   isOffline: true,
@@ -60,8 +66,10 @@ export class Replay implements EntrySource {
   #wait: PromiseWithResolvers<void> | undefined;
   #onCapacity: (() => void) | undefined;
   #failure: Error | undefined;
+  /** The size of the entries since the backend last caught up. */
+  #batchBytes = 0;
 
-  constructor({ backend, clock, logger, rejections, votersAfter }: ReplayOptions) {
+  constructor({ backend, clock, logger, rejections, votersAfter, skipsCorruptCompaction }: ReplayOptions) {
     this.#votersAfter = votersAfter;
     const state = finish(openState(backend, { ...member, settings, logger }));
     this.#confState = state.confState;
@@ -75,7 +83,13 @@ export class Replay implements EntrySource {
       metrics: createServerMetrics(new Metrics()),
       random64: () => 0n,
     };
-    this.#machine = new StateMachine(options, { rejections, failed: (error) => this.#failed(error) });
+    this.#machine = new StateMachine(options, {
+      rejections,
+      failed: (error) => this.#failed(error),
+      corruptWrite: (error, _retry, kind) => {
+        if (kind !== "compaction" || !skipsCorruptCompaction) this.#failed(error);
+      },
+    });
     this.#machine.attach(this);
   }
 
@@ -151,6 +165,7 @@ export class Replay implements EntrySource {
         `entry ${entry.index} cannot be applied to a store that ends at ${machine.appliedIndex}`,
       );
     }
+    this.#batchBytes += entry.data.length;
     machine.apply([entry]);
     if (this.#failure) throw this.#failure;
     if (machine.appliedIndex === entry.index) return undefined;
@@ -161,10 +176,31 @@ export class Replay implements EntrySource {
 
   #waitForCapacity(): Promise<void> | undefined {
     if (this.#failure) throw this.#failure;
+    if (this.#isAheadOfBackend()) return this.#waitForBackend();
     if (this.#machine.storage.writer.hasCapacity) return undefined;
     this.#wait = Promise.withResolvers<void>();
     this.#onCapacity = this.#wait.resolve;
     return this.#wait.promise;
+  }
+
+  /** Entries arrive much faster than they did at the server, whose database stayed small only because each compaction had time. */
+  #isAheadOfBackend(): boolean {
+    if (this.#batchBytes < batchBytesMin) return false;
+    const { backend, store } = this.#machine.storage;
+    if (store.compactRevision > Math.max(0, backend.position.compactedRevision)) return true;
+    return store.overlayBytes > spareFraction * (backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY);
+  }
+
+  async #waitForBackend(): Promise<void> {
+    const { writer, compaction, store } = this.#machine.storage;
+    this.#batchBytes = 0;
+    await writer.flush();
+    if (this.#failure) throw this.#failure;
+    this.#wait = Promise.withResolvers<void>();
+    const { promise, resolve } = this.#wait;
+    // A fatal error reaches `#failed` first.
+    compaction.done(store.compactRevision).then(resolve, () => resolve());
+    await promise;
   }
 
   #failed(error: Error): void {
@@ -179,7 +215,7 @@ export async function replayAll(options: ReplayOptions, entries: readonly Entry[
   const rejected = new Set<number>(
     records.flatMap((record) => (record.event === "rejected" ? record.index : [])),
   );
-  const replay = new Replay(options);
+  const replay = new Replay({ ...options, skipsCorruptCompaction: true });
   try {
     for (const entry of entries)
       await replay.apply(rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry);

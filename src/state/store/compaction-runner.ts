@@ -37,7 +37,7 @@ export interface CompactionRunnerOptions {
   readonly logger: Logger;
   /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined disables throttling. */
   readonly pace?: CompactionPaceSettings | undefined;
-  /** Set in an offline tool: nothing is logged, and every error is fatal because no later run would retry. */
+  /** Set in an offline tool: progress is not logged, and a full disk is fatal because no later run would retry. */
   readonly isOffline?: boolean | undefined;
   /** Awaited before any version is removed for `revision`. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
@@ -194,7 +194,7 @@ export class CompactionRunner {
         this.#waitForDiskSpace(error);
         return;
       }
-      if (isOffline || !(error instanceof BackendCorruptError)) {
+      if (!(error instanceof BackendCorruptError)) {
         this.#abort.aborted = true;
         onFatal(toError(error));
         return;
