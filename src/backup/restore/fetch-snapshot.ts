@@ -1,29 +1,57 @@
-/** Downloads the snapshot from which a restore starts. */
+/** Imports the snapshot from which a restore starts while it downloads, so that the disk holds only one copy. */
 
+import { appendFile, rm } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { Copy } from "../../server/datadir/copy-space.ts";
+import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
+import { isOutOfSpace } from "../../storage/backend/space.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { receiveDatabase, type TemporaryDatabase } from "../../storage/bbolt/receive-database.ts";
 import type { RestorePlan } from "../plan-restore.ts";
 import { confirmFile, type SnapshotFile } from "../read-files.ts";
 import { CorruptSnapshotError, readSnapshot } from "../read-snapshot.ts";
 import { type BackupTarget, BackupTargetError } from "../target.ts";
 
+/** Upper bound on the ratio of a snapshot's size to that of its database. */
+const paddingMax = 2;
+
+/** Estimates the database of the plan's best snapshot from a listing. What the later entries add is unknown until they are applied. */
+export async function snapshotSize(
+  target: BackupTarget,
+  { snapshots }: RestorePlan,
+): Promise<Pick<Copy, "bytes" | "bytesMin">> {
+  let { name, bytes } = snapshots[0]!;
+  try {
+    if (bytes === 0) for await (const page of target.scan(name)) bytes ||= page[0]?.bytes ?? 0;
+  } catch (error) {
+    // The download reports it, or falls back.
+    if (!(error instanceof BackupTargetError)) throw error;
+  }
+  return { bytes, bytesMin: bytes / paddingMax };
+}
+
 /**
- * Writes the plan's best readable snapshot to `path` and returns it. If a snapshot is corrupt, missing,
+ * Creates a backend in `dir` from the plan's best readable snapshot, and returns that. If a snapshot is corrupt, missing,
  * unreadable or archived, falls back to an earlier one, from which more entries must be replayed.
  * @throws the error of the best snapshot if none can be read.
  */
 export async function fetchSnapshot(
   target: BackupTarget,
   { snapshots }: RestorePlan,
-  path: string,
+  dir: string,
   logger: Logger,
-): Promise<{ snapshot: SnapshotFile; checksums: BlockChecksums }> {
+): Promise<SnapshotFile> {
   let failure: unknown;
   for (const snapshot of snapshots) {
     logger.info("restoring a backup", { from: target.location, snapshot: snapshot.name });
     try {
-      return { snapshot, checksums: await confirmFile(() => download(target, snapshot.name, path)) };
+      // A full disk needs no confirmation by a second download.
+      const diskFull = await confirmFile(() => importSnapshot(target, snapshot, dir));
+      if (diskFull) throw diskFull;
+      return snapshot;
     } catch (error) {
       if (!(error instanceof CorruptSnapshotError || error instanceof BackupTargetError)) throw error;
       failure ??= error;
@@ -34,18 +62,39 @@ export async function fetchSnapshot(
   throw failure;
 }
 
-async function download(target: BackupTarget, name: string, path: string): Promise<BlockChecksums> {
-  const checksums = new BlockChecksums();
-  const file = await nodeDisk.open(path, "create");
+/** Resolves with the error if the disk is full. */
+async function importSnapshot(target: BackupTarget, snapshot: SnapshotFile, dir: string): Promise<unknown> {
+  await rm(dir, { recursive: true, force: true });
+  const source = readSnapshot(target, snapshot.name);
+  // Without `return`, so that the source stays open after an error.
+  const chunks = { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) };
+  const createFile = async () => temporaryDatabase(`${dir}.db`);
   try {
-    let at = 0;
-    for await (const chunk of readSnapshot(target, name)) {
-      await file.write(chunk, at);
-      checksums.add(chunk);
-      at += chunk.length;
-    }
-    return checksums;
+    return await receiveDatabase(chunks, { clock: systemClock, createFile }, async (open) => {
+      const file = await open();
+      const { index } = await createBackendFromFile(dir, file, {}).finally(() => file.close());
+      if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
+    });
+  } catch (error) {
+    if (isOutOfSpace(error)) return error;
+    // Corrupt bytes can cause any error. The hash at the end shows whether they did.
+    while (!(await source.next()).done) {}
+    throw error;
   } finally {
-    await file.close();
+    await source.return();
   }
+}
+
+/** For a snapshot that cannot be streamed: one with hardly any keys, or with millions of leases. */
+function temporaryDatabase(path: string): TemporaryDatabase {
+  const checksums = new BlockChecksums();
+  return {
+    write(bytes) {
+      checksums.add(bytes);
+      return appendFile(path, bytes, { mode: 0o600 });
+    },
+    async commit() {},
+    openDatabase: () => DatabaseFile.open(nodeDisk, path, checksums),
+    remove: () => rm(path, { force: true }),
+  };
 }

@@ -1,6 +1,5 @@
 /** Restores any recovery point in a backup. */
 
-import { rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
@@ -12,8 +11,10 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
 import { Replay } from "../../replication/raft/replay.ts";
 import { idsAfter, storedMembers } from "../../replication/shared/members.ts";
-import { createBackendFromFile, syncFiles } from "../../server/datadir/create-backend.ts";
+import { withSpaceFor } from "../../server/datadir/copy-space.ts";
+import { shrinkBackend, syncFiles } from "../../server/datadir/create-backend.ts";
 import { newEpochId, type ReplacedData, writeHistoryRecord } from "../../server/datadir/history-record.ts";
+import { type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { names } from "../../server/datadir/layout.ts";
 import {
   clusterRows,
@@ -28,7 +29,6 @@ import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../catalog.ts";
 import { encodeCheckpoint } from "../checkpoint.ts";
 import { endOf, relatedHistories } from "../compare.ts";
@@ -38,7 +38,7 @@ import type { SnapshotFile } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
 import type { Epoch, TimelineLink } from "../timeline-file.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
-import { fetchSnapshot } from "./fetch-snapshot.ts";
+import { fetchSnapshot, snapshotSize } from "./fetch-snapshot.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
@@ -63,6 +63,8 @@ interface BackupSource {
   readonly bumpRevision: number;
   /** Set if a member restores the backup in the place of its own data. */
   readonly replaced?: ReplacedData | undefined;
+  /** The data directory on the disk that receives the database. */
+  readonly beside?: Inventory;
 }
 
 export type BackupRestoreOptions = BackupSource & NewMemberOptions;
@@ -97,7 +99,8 @@ export async function restoreBackup(
   let restored: Restored | undefined;
   await createMemberDir(options, logger, async (dir, createCluster) => {
     let cluster: NewCluster | undefined;
-    restored = await restoreStore(options, dir, logger, (data) => {
+    const beside = await takeInventory(options);
+    restored = await restoreStore({ ...options, beside }, dir, logger, (data) => {
       cluster = createCluster(data);
       return clusterRows(cluster);
     });
@@ -135,10 +138,26 @@ export async function restoreStore(
   const { target, goal } = source;
   const catalog = source.catalog ?? (await readCatalog(target, { skipSizes: true }));
   const plan = planRestore(candidateHistories(catalog, source), goal);
-  const path = `${dir}.db`;
-  const { snapshot, checksums } = await fetchSnapshot(target, plan, path, logger);
-  await importSnapshot(await DatabaseFile.open(nodeDisk, path, checksums), snapshot, dir);
-  const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes });
+  const copy = {
+    purpose: "restore the backup",
+    dir,
+    beside: source.beside,
+    ...(await snapshotSize(target, plan)),
+  };
+  return withSpaceFor(copy, (quotaBytes) =>
+    buildStore({ ...source, catalog, plan, quotaBytes }, dir, logger, newMembers),
+  );
+}
+
+async function buildStore(
+  source: BackupSource & Pick<Restored, "catalog" | "plan"> & { readonly quotaBytes: number },
+  dir: string,
+  logger: Logger,
+  newMembers: (data: string) => readonly MetaChange[],
+): Promise<Restored> {
+  const { target, goal, catalog, plan, quotaBytes } = source;
+  const snapshot = await fetchSnapshot(target, plan, dir, logger);
+  const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, quotaBytes });
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
@@ -147,6 +166,7 @@ export async function restoreStore(
       throw error;
     });
     await replay.finish();
+    await shrinkBackend(backend);
     const { index, revision } = reached.point;
     if (goal.revision !== undefined && revision > goal.revision) {
       throw new Error(
@@ -237,16 +257,6 @@ function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): n
       if (file.revision > latest) latest = file.revision;
   }
   return step * Math.ceil((latest - revision) / step + 0.5);
-}
-
-async function importSnapshot(file: DatabaseFile, snapshot: SnapshotFile, dir: string): Promise<void> {
-  try {
-    const { index } = await createBackendFromFile(dir, file, {});
-    if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
-  } finally {
-    await file.close();
-  }
-  await rm(file.path);
 }
 
 /** Replaces the membership, except for removed witnesses, and resets all leases to their full TTL, as a snapshot restore does. */

@@ -8,6 +8,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared/snapshots.ts";
+import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
 import { newEpochId, writeHistoryRecord } from "../../server/datadir/history-record.ts";
 import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
@@ -72,7 +73,10 @@ export async function importSnapshot(
     bumpRevision: source.bumpRevision,
     onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
   };
-  const imported = await createBackendFromFile(dir, file, options, logger).finally(() => file.close());
+  const copy = { purpose: "restore the snapshot", dir, bytes: file.bytes };
+  const imported = await withSpaceFor(copy, () => createBackendFromFile(dir, file, options, logger)).finally(
+    () => file.close(),
+  );
   const { ignoredBuckets } = imported;
   if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
   return imported;

@@ -72,7 +72,7 @@ export async function startAuto<T>(
     isStopped: () => signal?.aborted === true,
     restorer,
     open: () => openExistingData(config, logger),
-    prepareReplacement: () => checkDiskSpaceForSnapshot(config),
+    prepareReplacement: (inUseBytes) => checkDiskSpaceForSnapshot(config, inUseBytes),
     quarantine: async () =>
       log.warn("quarantined the old data", { dirs: await quarantineDataDir(config, new Date()) }),
     listen: () => openBootstrapListener(config, logger),

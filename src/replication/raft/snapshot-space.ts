@@ -2,11 +2,9 @@
 
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import { isStoreFull } from "../../storage/backend/errors.ts";
+import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import type { RaftEnvironment } from "./options.ts";
 
-/** Space that a snapshot leaves for the WAL and SQLite's own files. */
-const spareBytes = 1024 * 1024;
 const logIntervalMs = 10 * 60_000;
 /** How long a failed attempt overrides the estimate. The time doubles with each failure, because each costs a transfer. */
 const distrustMsMin = 60_000;
@@ -40,7 +38,7 @@ export class SnapshotSpace {
     const { diskSpace, clock } = this.#options;
     const distrust = this.#distrust;
     const factor = distrust !== undefined && clock.monotonicMs() < distrust.untilMs ? distrust.factor : 1;
-    const neededBytes = Math.ceil(bytes * factor) + spareBytes;
+    const neededBytes = spaceForCopy(bytes * factor);
     await diskSpace.measure();
     if (diskSpace.freeBytes.store < neededBytes && (await diskSpace.reclaim())) await diskSpace.measure();
     const freeBytes = diskSpace.freeBytes.store;
@@ -55,14 +53,12 @@ export class SnapshotSpace {
 
   /** Call when an admitted snapshot could not be installed. */
   failed(error: unknown): void {
-    const { code } = error as { code?: unknown };
     const { bytes, freeBytes } = this.#attempt;
-    if (!(isStoreFull(error) || code === "ENOSPC" || code === "EDQUOT") || !Number.isFinite(freeBytes))
-      return;
+    if (!isOutOfSpace(error) || !Number.isFinite(freeBytes)) return;
     const forMs = Math.min(2 * (this.#distrust?.forMs ?? distrustMsMin / 2), distrustMsMax);
     const factor = (1.1 * freeBytes) / bytes;
     this.#distrust = { factor, forMs, untilMs: this.#options.clock.monotonicMs() + forMs };
-    this.#report(Math.ceil(bytes * factor) + spareBytes, freeBytes);
+    this.#report(spaceForCopy(bytes * factor), freeBytes);
   }
 
   /** Call when a snapshot has been installed. */

@@ -151,7 +151,9 @@ export class CorruptionChecks {
       cluster: machine.cluster,
       peers,
       log,
-      prepareReplacement: this.#replacesData ? async () => settings.auto?.prepareReplacement?.() : undefined,
+      prepareReplacement: this.#replacesData
+        ? async () => settings.auto?.prepareReplacement?.(machine.storage.backend.sizes().inUseBytes)
+        : undefined,
       moveLeader: (to: MemberId) => server.maintenance.moveLeader(to),
     };
     const ownCause = () => {

@@ -4,6 +4,7 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { type Imported, type ImportOptions, importDatabase } from "../../state/snapshot/import-database.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 
@@ -48,6 +49,17 @@ export async function createBackendFromFile(
     );
   }
   return imported;
+}
+
+/**
+ * Completes the last compaction after a replay, and releases the free space if it is over a fifth of the database. Defragmentations are not in
+ * the log, so the database would otherwise return to the largest size that it ever had.
+ */
+export async function shrinkBackend(backend: Backend): Promise<void> {
+  const { compactRevision, compactedRevision } = backend.position;
+  if (compactRevision > Math.max(0, compactedRevision)) await backend.compact(compactRevision);
+  const { totalBytes, inUseBytes } = backend.sizes();
+  if (totalBytes > 1.25 * inUseBytes) await backend.defragment();
 }
 
 /** Syncs the files of a closed backend that was written without fsync. */

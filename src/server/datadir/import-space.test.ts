@@ -55,17 +55,17 @@ describe("the disk space estimate for an import", () => {
     const [store, log] = [join(root, "small", "store"), join(root, "logs", "log")];
     const where = join(root, "small");
     const wanted = { database, store, log };
-    const rejected = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
+    const rejected = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 2_000_000 : 1e9));
     await assert.rejects(rejected, {
       message:
-        `not enough disk space to copy etcd's data: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
+        `not enough disk space to copy etcd's data: about 2.1 MB are needed in ${where}, and 2.0 MB are free there. ` +
         "Nothing was changed: etcd can still use its data",
     });
     await assert.rejects(
       checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),
       new RegExp(`are needed in ${root}, and 0 B`),
     );
-    await checkDiskSpaceForImport(wanted, async () => 20_000_000);
+    await checkDiskSpaceForImport(wanted, async () => 3_000_000);
     await checkDiskSpaceForImport(wanted);
   });
 });

@@ -4,18 +4,16 @@
  */
 
 import { decodeKeyValue } from "../../codec/key-value.ts";
-import { humanBytes } from "../../lib/human-bytes.ts";
 import { noLease } from "../../lib/ids.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { diskSpace } from "../../lib/runtime/disk-space.ts";
 import { existingDir } from "../../lib/runtime/exists.ts";
 import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
+import { spaceToRun } from "../../storage/backend/space.ts";
 import { blockBytes, blocksOf, largeValueBytesMin } from "../../storage/backend/sqlite/value-file.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { describeShortage, type FreeBytes, freeOnDisk } from "./copy-space.ts";
 
-/** Headroom required on each disk for the first WAL entries and for running a server. */
-export const spareBytes = 16 * 1024 * 1024;
 /**
  * Upper bound on the ratio of backend size to etcd database size. Measured: 4.4 for 1,000-byte keys with
  * empty values.
@@ -30,9 +28,6 @@ export interface ImportLocations {
   readonly log: string;
 }
 
-/** Returns the free bytes on the file system that holds `dir`. */
-export type FreeBytes = (dir: string) => Promise<number>;
-
 /** @throws Error stating how much space is needed and where. */
 export async function checkDiskSpaceForImport(
   locations: ImportLocations,
@@ -42,25 +37,20 @@ export async function checkDiskSpaceForImport(
     const free = await freeBytes(dir);
     if (free >= neededBytes) return;
     throw new Error(
-      `not enough disk space to copy etcd's data: about ${humanBytes(neededBytes)} are needed in ${dir}, and ` +
-        `${humanBytes(free)} are free there. Nothing was changed: etcd can still use its data`,
+      `not enough disk space to copy etcd's data: about ${describeShortage(dir, neededBytes, free)}. ` +
+        "Nothing was changed: etcd can still use its data",
     );
   };
   const [store, log] = [await existingDir(locations.store), await existingDir(locations.log)];
-  await requireSpace(log, spareBytes);
+  await requireSpace(log, spaceToRun(0));
   const file = await DatabaseFile.open(nodeDisk, locations.database);
   try {
-    if ((await freeBytes(store)) < growthMax * file.bytes + spareBytes) {
-      await requireSpace(store, (await storeBytes(file)) + spareBytes);
+    if ((await freeBytes(store)) < spaceToRun(growthMax * file.bytes)) {
+      await requireSpace(store, spaceToRun(await storeBytes(file)));
     }
   } finally {
     await file.close();
   }
-}
-
-/** Returns Infinity for file systems that do not report their size. */
-export async function freeOnDisk(dir: string): Promise<number> {
-  return (await diskSpace(dir))?.availableBytes ?? Number.POSITIVE_INFINITY;
 }
 
 /**

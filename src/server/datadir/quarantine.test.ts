@@ -37,19 +37,31 @@ it("the error for insufficient snapshot space names the data to remove", async (
   const member = join(dataDir, "member");
   mkdirSync(join(member, "store"), { recursive: true });
   writeFileSync(join(member, "store", "store.db"), new Uint8Array(5_000_000));
-  await checkDiskSpaceForSnapshot(config, async () => 22_000_000);
+  await checkDiskSpaceForSnapshot(config, undefined, async () => 7_100_000);
   await assert.rejects(
-    checkDiskSpaceForSnapshot(config, async () => 21_000_000),
+    checkDiskSpaceForSnapshot(config, undefined, async () => 7_000_000),
     {
       message:
-        "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 22 MB are needed in " +
-        `${member}, and 21 MB are free there; free disk space there`,
+        "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 7.1 MB are needed in " +
+        `${member}, and 7.0 MB are free there; free disk space there`,
     },
   );
   const kept = join(member, "lost-20261223T190000Z");
   mkdirSync(kept);
   await assert.rejects(
-    checkDiskSpaceForSnapshot(config, async () => 0),
+    checkDiskSpaceForSnapshot(config, undefined, async () => 0),
     new RegExp(`if it is not needed: rm -r ${kept}$`),
   );
+});
+
+it("the space for a snapshot follows the database in use, also after the member has stopped for it", async () => {
+  const config = configFromObject({ dataDir: join(root, "second") });
+  const store = join(config.dataDir, "member", "store.2");
+  mkdirSync(store, { recursive: true });
+  writeFileSync(join(store, "store.db"), new Uint8Array(5_000_000));
+  const check = (inUseBytes?: number) => checkDiskSpaceForSnapshot(config, inUseBytes, async () => 4_000_000);
+  await assert.rejects(check(), /about 7.1 MB/);
+  await assert.rejects(check(3_000_000), /about 5.1 MB/);
+  await check(1_000_000);
+  await check();
 });

@@ -2,11 +2,11 @@
 import { rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { humanBytes } from "../../lib/human-bytes.ts";
 import { lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
-import { type FreeBytes, freeOnDisk, spareBytes } from "./import-space.ts";
+import { spaceToRun } from "../../storage/backend/space.ts";
+import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
 import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
 import { dirsOf, isSeparateDisk, type MemberDirs, names, quarantinePrefix } from "./layout.ts";
 
@@ -70,6 +70,7 @@ export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
     await rm(member, { recursive: true });
     return [];
   }
+  await rm(join(member, names.reserve), { force: true });
   const wal = found.isWalInside ? [] : entriesOfKind(found, "WAL").reverse();
   return setAside([...wal, { path: member }]);
 }
@@ -84,28 +85,29 @@ async function freeName(dirs: readonly string[], now: Date): Promise<string> {
   }
 }
 
+/** What each member last measured while it ran. One that has stopped because a copy fits must reach the same verdict afterwards. */
+const measuredBytes = new WeakMap<Config, number>();
+
 /**
- * Checks that a copy as large as the current backend fits beside it. A disk that keeps corrupting data would
- * otherwise fill up.
+ * Checks that a copy of the current backend fits beside it. A disk that keeps corrupting data would otherwise fill up. The reserve
+ * does not count as free, because the member creates it again before the copy arrives.
+ * @param inUseBytes The size of the open database without its free space. Default: the size of its files.
  * @throws Error if there is not enough disk space. The message suggests what to remove.
  */
 export async function checkDiskSpaceForSnapshot(
   config: Config,
+  inUseBytes?: number,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<void> {
   if (config.storageBackend === "memory") return;
   const found = await takeInventory(dirsOf(config));
-  const { stores } = found;
-  const needed = Math.max(0, ...found.databases.map(({ bytes }) => bytes)) + spareBytes;
-  const free = await freeBytes(stores);
+  const needed = spaceToRun(inUseBytes ?? measuredBytes.get(config) ?? databaseBytes(found));
+  if (inUseBytes === undefined) measuredBytes.delete(config);
+  else measuredBytes.set(config, inUseBytes);
+  const free = await freeBytes(found.stores);
   if (free >= needed) return;
-  const kept = entriesOfKind(found, "quarantine").map(({ path }) => path);
-  const remove =
-    kept.length === 0
-      ? "free disk space there"
-      : `remove earlier quarantined data if it is not needed: rm -r ${kept.join(" ")}`;
   throw new Error(
-    `this member cannot use its data, and lacks disk space for a copy of the cluster's: about ${humanBytes(needed)} are needed in ` +
-      `${stores}, and ${humanBytes(free)} are free there; ${remove}`,
+    "this member cannot use its data, and lacks disk space for a copy of the cluster's: " +
+      `about ${describeShortage(found.stores, needed, free)}; ${await howToFreeSpace(found)}`,
   );
 }

@@ -23,6 +23,7 @@ import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { Salvage, Salvaged } from "../../storage/backend/sqlite/salvage.ts";
 import { sealBucket } from "../../storage/backend/sqlite/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
+import { shrinkBackend } from "./create-backend.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
@@ -75,6 +76,8 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
       expendableBuckets: [leaseBucket, alarmBucket, timesBucket, keyCountBucket, sealBucket],
       findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
     })) ?? nothingLost;
+  // This ends a bulk load.
+  await target.sync();
   const recreatedLeases = salvaged.incompleteBuckets.includes(leaseBucket)
     ? await recreateLeases(target)
     : [];
@@ -100,7 +103,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
       meta: [],
     });
   }
-  if (target.position.compactRevision > 0) await target.compact(target.position.compactRevision);
+  await shrinkBackend(target);
   await target.sync();
   const incompleteBuckets = salvaged.incompleteBuckets.filter(
     (name) => name !== keyCountBucket && name !== sealBucket,
@@ -174,7 +177,12 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
       },
     },
   });
-  for (const entry of entries) await replay.apply(entry);
+  try {
+    for (const entry of entries) await replay.apply(entry);
+  } catch (error) {
+    await replay.abandon();
+    throw error;
+  }
   await replay.finish();
   return entries.filter(({ index }) => failed.has(index)).map(describe);
 }

@@ -21,6 +21,7 @@ import { openBackend } from "../../storage/backend/open.ts";
 import { openCorruptionJournal } from "../../storage/backend/sqlite/corruption-journal.ts";
 import { Salvage } from "../../storage/backend/sqlite/salvage.ts";
 import { replaceWal, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
+import { databaseBytes, withSpaceFor } from "./copy-space.ts";
 import { syncFiles } from "./create-backend.ts";
 import { recordBreak } from "./history-record.ts";
 import type { Inventory } from "./inventory.ts";
@@ -67,7 +68,11 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
   const files = { disk: nodeDisk, dir: found.log, clock: systemClock };
   const staging = join(found.stores, names.repairing);
   try {
-    const { replacement, report, made } = await build(store, files, staging);
+    await rm(staging, { recursive: true, force: true });
+    const copy = { purpose: "repair the database", dir: staging, bytes: databaseBytes(found), beside: found };
+    const { replacement, report, made } = await withSpaceFor(copy, (quotaBytes) =>
+      build(store, files, staging, quotaBytes),
+    );
     if (!options.accepts(report)) return report;
     if (made !== undefined) await recordBreak(found.member, made);
     // This commits the repair. The next start completes it, and continues from the database if the WAL is still the old one.
@@ -113,12 +118,11 @@ async function selectSource(store: string, files: WalFiles) {
 }
 
 /** Creates the new database in `dir`, durably, and returns the WAL for it. */
-async function build(store: string, files: WalFiles, dir: string) {
+async function build(store: string, files: WalFiles, dir: string, quotaBytes: number) {
   const { records } = await openCorruptionJournal(store);
   const rejected = records.flatMap((record) => (record.event === "rejected" ? [record.index] : []));
   const { old, salvage, log } = await selectSource(store, files);
-  await rm(dir, { recursive: true, force: true });
-  const target = await openBackend({ kind: "sqlite", dir, sync: false });
+  const target = await openBackend({ kind: "sqlite", dir, sync: false, isBulkLoad: true, quotaBytes });
   const fill = async () => {
     const [index, term] = [(log.last.index + 1) as RaftIndex, termOf(log)];
     const losses = await rebuildStore(target, {

@@ -6,7 +6,8 @@ import { humanBytes } from "../../../lib/human-bytes.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
 import { exists } from "../../../lib/runtime/exists.ts";
 import { finishAsync, isPause } from "../../../lib/steps.ts";
-import { freeOnDisk, spareBytes } from "../../../server/datadir/import-space.ts";
+import { freeOnDisk } from "../../../server/datadir/copy-space.ts";
+import { spaceToRun } from "../../../storage/backend/space.ts";
 import type { BucketSource } from "../../../storage/bbolt/database-source.ts";
 import { planDatabase } from "../../../storage/bbolt/plan-database.ts";
 import { writeDatabase } from "../../../storage/bbolt/write-database.ts";
@@ -46,9 +47,9 @@ async function rejectExisting(path: string): Promise<void> {
 async function fill(file: FileHandle, part: string, buckets: readonly BucketSource[]): Promise<number> {
   const plan = await finishAsync(planDatabase(buckets));
   const free = await freeOnDisk(dirname(part));
-  if (free < plan.bytes + spareBytes) {
+  if (free < spaceToRun(plan.bytes)) {
     throw new Error(
-      `not enough disk space in ${dirname(part)}: ${humanBytes(plan.bytes + spareBytes)} are needed, ` +
+      `not enough disk space in ${dirname(part)}: ${humanBytes(spaceToRun(plan.bytes))} are needed, ` +
         `and ${humanBytes(free)} are free`,
     );
   }

@@ -54,8 +54,8 @@ export interface AutoHost<Data, Server> {
   readonly restorer?: Restorer | undefined;
   /** Resolves with undefined if the data directory has no data. */
   open(): Promise<Data | undefined>;
-  /** Rejects if the disk lacks space for a copy of the cluster's data in addition to the unusable data. */
-  prepareReplacement(): Promise<void>;
+  /** Rejects if the disk lacks space for a copy of the cluster's data beside the unusable data, whose size a running member passes. */
+  prepareReplacement(inUseBytes?: number): Promise<void>;
   /** Moves the unusable data out of the way. */
   quarantine(): Promise<void>;
   listen(): Promise<BootstrapListener>;

@@ -186,7 +186,7 @@ export interface AutoSettings extends AutoFlags {
    */
   readonly replacesCorruptData: boolean;
   /** @see AutoHost.prepareReplacement */
-  readonly prepareReplacement?: () => Promise<void>;
+  readonly prepareReplacement?: (inUseBytes: number) => Promise<void>;
   /**
    * The bootstrap decision, for initial members that have not seen it yet. Undefined if this member did not
    * take part in it.

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { BackendIoError } from "../../storage/backend/errors.ts";
+import { withSpaceFor } from "./copy-space.ts";
+import { takeInventory } from "./inventory.ts";
+import { memberDirOf, names, quarantinePrefix } from "./layout.ts";
+
+const MB = 1_000_000;
+const root = mkdtempSync(join(tmpdir(), "etclite-copy-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+/** A stopped member with a reserve of 1 MB, and a copy of 2 to 4 MB. */
+async function setUp(freeBytes: number) {
+  const dataDir = mkdtempSync(join(root, "data-"));
+  const [reserve, kept] = [join(memberDirOf(dataDir), names.reserve), join(dataDir, `${quarantinePrefix}1`)];
+  for (const dir of [memberDirOf(dataDir), kept]) mkdirSync(dir);
+  writeFileSync(reserve, new Uint8Array(MB));
+  const beside = await takeInventory({ dataDir, walDir: undefined });
+  const copy = { purpose: "copy", dir: join(dataDir, "new"), bytesMin: 2 * MB, bytes: 4 * MB, beside };
+  const run = <T>(build: () => Promise<T>) => withSpaceFor(copy, build, async () => freeBytes);
+  return { dataDir, kept, run, hasReserve: async () => existsSync(reserve) };
+}
+
+describe("the space for a new database", () => {
+  it("is refused before any work, with figures and a remedy", async () => {
+    const { dataDir, kept, run, hasReserve } = await setUp(MB);
+    await assert.rejects(run(assert.fail), {
+      message:
+        `not enough disk space to copy: about 5.0 MB are needed in ${dataDir}, and 2.0 MB are free there; ` +
+        `use a larger disk, or remove earlier quarantined data if it is not needed: rm -r ${kept}`,
+    });
+    assert.ok(await hasReserve());
+  });
+
+  it("includes the reserve only if space is short", async () => {
+    const [small, large] = [await setUp(2.5 * MB), await setUp(100 * MB)];
+    assert.equal(await small.run(small.hasReserve), false);
+    assert.equal(await large.run(large.hasReserve), true);
+  });
+
+  it("is reported if the estimate was too low", async () => {
+    const { run } = await setUp(19 * MB);
+    const failing = (isFull: boolean) =>
+      run(() => Promise.reject(new BackendIoError("store", "failed", isFull)));
+    await assert.rejects(failing(true), /more than 20 MB are needed/);
+    await assert.rejects(failing(false), BackendIoError);
+  });
+});

@@ -1,0 +1,82 @@
+/** The disk space for a new database: in a restore, a repair, an import and a rejoin. See docs/operations/sizing.md. */
+
+import { rm, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { diskSpace } from "../../lib/runtime/disk-space.ts";
+import { existingDir } from "../../lib/runtime/exists.ts";
+import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
+import { entriesOfKind, type Inventory } from "./inventory.ts";
+import { names, quarantinePrefix } from "./layout.ts";
+
+/** Returns the free bytes on the file system that holds `dir`. */
+export type FreeBytes = (dir: string) => Promise<number>;
+
+/** Returns Infinity for file systems that do not report their size. */
+export async function freeOnDisk(dir: string): Promise<number> {
+  return (await diskSpace(dir))?.availableBytes ?? Number.POSITIVE_INFINITY;
+}
+
+export const describeShortage = (dir: string, neededBytes: number, freeBytes: number): string =>
+  `${humanBytes(neededBytes)} are needed in ${dir}, and ${humanBytes(freeBytes)} are free there`;
+
+export const databaseBytes = ({ databases }: Inventory): number =>
+  Math.max(0, ...databases.map(({ bytes }) => bytes));
+
+/** Names the quarantined data, which only an operator may delete. */
+export async function howToFreeSpace(found: Inventory | undefined): Promise<string> {
+  const remedy = "free disk space there";
+  if (found === undefined) return remedy;
+  const outer = await nodeDisk.list(found.dataDir).catch(() => []);
+  const kept = [
+    ...outer.filter((name) => name.startsWith(quarantinePrefix)).map((name) => join(found.dataDir, name)),
+    ...entriesOfKind(found, "quarantine").map(({ path }) => path),
+  ];
+  if (kept.length === 0) return remedy;
+  return `remove earlier quarantined data if it is not needed: rm -r ${kept.join(" ")}`;
+}
+
+export interface Copy {
+  /** Completes "not enough disk space to". */
+  readonly purpose: string;
+  /** Where the database is created. */
+  readonly dir: string;
+  /** A lower bound of its size, so that nothing is refused that would fit. */
+  readonly bytesMin?: number;
+  /** Its probable size, for the error message. */
+  readonly bytes: number;
+  /** The data directory of a stopped member on the same disk. */
+  readonly beside?: Inventory | undefined;
+}
+
+/**
+ * Runs `build`, which creates a database. Its argument is the backend's `quotaBytes`, which keeps the free space inside the files from
+ * filling the disk. The stopped member's reserve is released if space is short; a server creates it again.
+ * @throws Error with the figures and a remedy if the database does not fit, before `build` if `bytesMin` shows that.
+ */
+export async function withSpaceFor<T>(
+  { purpose, dir, bytesMin = 0, bytes, beside }: Copy,
+  build: (quotaBytes: number) => Promise<T>,
+  freeBytes: FreeBytes = freeOnDisk,
+): Promise<T> {
+  const parent = await existingDir(dirname(dir));
+  const reserve = beside && join(beside.stores, names.reserve);
+  const reservedBytes = (reserve && (await stat(reserve).catch(() => undefined))?.size) || 0;
+  const free = (await freeBytes(parent)) + reservedBytes;
+  const needed = spaceForCopy(Math.max(bytes, beside ? databaseBytes(beside) : 0));
+  if (free >= spaceForCopy(bytesMin)) {
+    if (reserve && free - reservedBytes < 2 * needed) await rm(reserve, { force: true });
+    try {
+      const result = await build(Math.floor(0.8 * free));
+      if ((await freeBytes(parent)) >= spaceForCopy(0)) return result;
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error;
+    }
+  }
+  const figures = describeShortage(beside?.dataDir ?? parent, Math.max(needed, free), free);
+  throw new Error(
+    `not enough disk space to ${purpose}: ${needed > free ? "about" : "more than"} ${figures}; ` +
+      `use a larger disk, or ${await howToFreeSpace(beside)}`,
+  );
+}

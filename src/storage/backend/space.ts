@@ -1,0 +1,19 @@
+/** The free disk space that a copy of a database needs, whether it comes from a leader, a backup, a repair or etcd. */
+
+import { headroomBytesMin } from "./backend.ts";
+import { isStoreFull } from "./errors.ts";
+
+/** Space that a copy leaves for the WAL and SQLite's own files. */
+const spareBytes = 1024 * 1024;
+
+/** The space to create a database of `bytes`. */
+export const spaceForCopy = (bytes: number): number => Math.ceil(bytes) + spareBytes;
+
+/** The space to create it and then accept writes, if the data that it replaces stays on the disk. */
+export const spaceToRun = (bytes: number): number => spaceForCopy(bytes) + headroomBytesMin;
+
+/** Whether the backend or a system call has found the disk full. */
+export function isOutOfSpace(error: unknown): boolean {
+  const code = (error as { code?: unknown } | undefined)?.code;
+  return isStoreFull(error) || code === "ENOSPC" || code === "EDQUOT";
+}
