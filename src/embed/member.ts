@@ -256,6 +256,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
       });
     }
     health.set(!shutdown.hasBegun);
+    // A failure only leaves free pages in the database.
+    server.machine.shrinkAfterJoining().catch(() => {});
   };
   const started = start();
   announceServing(config, formatId(server.cluster.localId), logger);

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { emptyConfState } from "../codec/raftpb/entry.ts";
-import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { toBinary } from "../codec/messages.ts";
+import { encodeRaftRequest } from "../codec/raft-internal.ts";
+import { EntryType, emptyConfState } from "../codec/raftpb/entry.ts";
+import type { ClusterId, MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import { silentLogger as logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { finish } from "../lib/steps.ts";
@@ -9,6 +11,7 @@ import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { openState } from "./load-state.ts";
 import { createServerMetrics } from "./metrics/server-metrics.ts";
+import { compaction } from "./requests/kv/compaction.ts";
 import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
@@ -22,8 +25,7 @@ const settings = {
 };
 const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearners: 1, minLeaseTtlSeconds: 1 };
 
-/** Returns a state machine that has switched to a snapshot's store, and loads it in the next iteration. */
-async function startRestore() {
+function setUp() {
   const clock = new FakeClock();
   const stores = new MemoryBackendPair(() => new MemoryBackend());
   const options = {
@@ -38,6 +40,12 @@ async function startRestore() {
   };
   const machine = new StateMachine(options, { failed: assert.ifError });
   machine.attach({ applyConfChange: () => emptyConfState });
+  return { machine, clock, stores };
+}
+
+/** Returns a state machine that has switched to a snapshot's store, and loads it in the next iteration. */
+async function startRestore() {
+  const { machine, clock, stores } = setUp();
   const next = await stores.createNext();
   // Use up the time budget of this iteration.
   clock.iterationBudget.isOver();
@@ -64,4 +72,22 @@ describe("a snapshot whose store is closed while it is being loaded", () => {
     clock.runIteration();
     await assert.rejects(restored, /closed/);
   });
+});
+
+it("a member that has joined defragments only a database that is mostly free", async () => {
+  const { machine, stores } = setUp();
+  const body = toBinary("CompactionRequest", { revision: 1n });
+  const data = encodeRaftRequest({ id: 1n, username: "", authRevision: 0 }, compaction.field, body);
+  machine.apply([{ type: EntryType.normal, term: 1 as Term, index: 1 as RaftIndex, data }]);
+  machine.storage.hashes.compute = async () => {};
+  const sizeAfter = async (totalBytes: number, inUseBytes: number) => {
+    stores.current.sizes = () => ({ totalBytes, inUseBytes });
+    stores.current.defragment = async () => {
+      totalBytes = inUseBytes;
+    };
+    await machine.shrinkAfterJoining();
+    return totalBytes;
+  };
+  assert.equal(await sizeAfter(8e6, 5e6), 8e6);
+  assert.equal(await sizeAfter(8e6, 1e6), 1e6);
 });

@@ -124,6 +124,7 @@ export class StateMachine {
   readonly #context: ApplyContext;
   readonly #applyLoop: ApplyLoop;
   readonly #watches: WatchDriver;
+  readonly #startedEmpty: boolean;
   #source: EntrySource | undefined;
   #storage: Storage;
   #isStopped = false;
@@ -134,6 +135,7 @@ export class StateMachine {
     const { state, stores, clock, logger, metrics, settings } = options;
     this.#options = options;
     this.#observer = observer;
+    this.#startedEmpty = stores.current.position.appliedIndex === 0;
     this.cluster = state.cluster;
     this.lessor = state.lessor;
     this.alarms = state.alarms;
@@ -369,6 +371,18 @@ export class StateMachine {
     const tookMs = clock.monotonicMs() - startMs;
     metrics.defragSeconds.observe(tookMs / 1000);
     logger.info("finished defragment", { took: formatGoDuration(tookMs) });
+  }
+
+  /**
+   * Call once the member has caught up. One that started empty has received the log faster than it compacts, and its database may be
+   * several times as large as its peers'. This releases that space, which the next copy may need.
+   */
+  async shrinkAfterJoining(): Promise<void> {
+    const { backend, compaction, store } = this.#storage;
+    if (!this.#startedEmpty || store.compactRevision <= 0) return;
+    await compaction.done(store.compactRevision);
+    const { totalBytes, inUseBytes } = backend.sizes();
+    if (totalBytes - inUseBytes >= Math.max(inUseBytes, reclaimBytesMin)) await this.defragment(false);
   }
 
   /** Frees old log entries and the store's free pages. Resolves to false if nothing was freed. */
