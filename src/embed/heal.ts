@@ -3,7 +3,9 @@
 import type { Config } from "../config/config.ts";
 import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
+import { DirInUseError } from "../lib/runtime/dir-lock.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
+import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import { dirsOf } from "../server/datadir/layout.ts";
 import { lockStopped } from "../server/datadir/open-stopped.ts";
@@ -101,7 +103,9 @@ async function repairOrRestore(
     if (quarantine === undefined) throw new Error("a repair would lose data");
     log.warn("repaired the database", { revision, "old-database": quarantine, "wal-loss": walLoss });
   } catch (error) {
-    if (error instanceof ClusterMemberError) throw error;
+    // These do not show that the backup is the better copy.
+    if ([ClusterMemberError, DirInUseError, CopyTooLargeError].some((kind) => error instanceof kind))
+      throw error;
     log.warn("cannot repair the database; restoring the backup", { error: messageOf(error) });
     await restorer.replaceCorrupt(servedRevision);
   }

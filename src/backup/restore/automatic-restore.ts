@@ -115,7 +115,7 @@ export async function restoreAutomatically(
     if (!(await options.isNeeded(target))) return undefined;
     const catalog = await readCatalog(target, { skipSizes: true });
     checkToken(catalog, timeline);
-    if (replaced && catalog.histories.every((history) => revisionOf(history) < replaced.revision))
+    if (replaced?.revision && catalog.histories.every((history) => revisionOf(history) < replaced.revision))
       throw new Error(`the backup does not reach revision ${replaced.revision}, which this member has`);
     const watchMs = quietMs(catalog, options.backupDelayMs, systemClock.wallMs());
     progress(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);

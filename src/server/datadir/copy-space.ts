@@ -37,6 +37,9 @@ export async function howToFreeSpace(found: Inventory | undefined): Promise<stri
   return `remove earlier quarantined data if it is not needed: rm -r ${kept.join(" ")}`;
 }
 
+/** A new database does not fit on its disk. */
+export class CopyTooLargeError extends Error {}
+
 export interface Copy {
   /** Completes "not enough disk space to". */
   readonly purpose: string;
@@ -53,7 +56,7 @@ export interface Copy {
 /**
  * Runs `build`, which creates a database. Its argument is the backend's `quotaBytes`, which keeps the free space inside the files from
  * filling the disk. The stopped member's reserve is released if space is short; a server creates it again.
- * @throws Error with the figures and a remedy if the database does not fit, before `build` if `bytesMin` shows that.
+ * @throws CopyTooLargeError with the figures and a remedy if the database does not fit, before `build` if `bytesMin` shows that.
  */
 export async function withSpaceFor<T>(
   { purpose, dir, bytesMin = 0, bytes, beside }: Copy,
@@ -75,7 +78,7 @@ export async function withSpaceFor<T>(
     }
   }
   const figures = describeShortage(beside?.dataDir ?? parent, Math.max(needed, free), free);
-  throw new Error(
+  throw new CopyTooLargeError(
     `not enough disk space to ${purpose}: ${needed > free ? "about" : "more than"} ${figures}; ` +
       `use a larger disk, or ${await howToFreeSpace(beside)}`,
   );

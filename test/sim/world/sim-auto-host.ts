@@ -1,6 +1,8 @@
 /** Runs the state machine of `--initial-cluster-state auto` on a simulated disk and network. */
+
 import type { Logger } from "../../../src/lib/logger.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { type AutoStart, runAutoBootstrap } from "../../../src/replication/raft/auto/auto-bootstrap.ts";
 import { recordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
 import type { AutoClient, AutoFlags, Unjoined } from "../../../src/replication/raft/auto/protocol.ts";
@@ -12,6 +14,9 @@ import type { SimBackup, SimRestorer } from "./sim-backup.ts";
 import type { MemberHooks, SimMember } from "./sim-member.ts";
 
 const recordDir = "record";
+/** A process that has died must not reach the disk of the next one. */
+const deadDisk = new FaultDisk();
+deadDisk.hook = () => new Promise(() => {});
 
 /** The inputs of the state machine. A test replaces some of them to disable a rule. */
 export interface AutoInputs {
@@ -69,12 +74,13 @@ export class SimAutoHost {
       this.status = status;
     };
     publish(undefined);
+    const { incarnation } = member;
     return runAutoBootstrap<RaftServerOptions, RaftServer>(
       {
         flags: inputs.flags,
         replacesData: true,
         record: recordFile(
-          () => member.disk,
+          () => (member.incarnation === incarnation ? member.disk : deadDisk),
           recordDir,
           "bootstrap.json",
           () => `${member.name} ${random.below(2 ** 32)}`,
