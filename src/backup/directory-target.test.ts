@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { chmod, mkdtemp, readdir, rm, stat, utimes, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, readdir, rm, stat, symlink, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { nodeDisk } from "../lib/runtime/disk.ts";
 import { DirectoryTarget } from "./directory-target.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
+import { readAll } from "./target.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";
 
 describe("DirectoryTarget", () => {
@@ -31,6 +32,35 @@ describe("DirectoryTarget", () => {
     await target.removeUnfinished(3_600_000);
     assert.deepEqual(await readdir(unfinished), ["new.part"]);
     assert.deepEqual(await listAll(target), []);
+  });
+
+  it("follows a symbolic link to its directory, and none below it", async () => {
+    // Creating a link needs a privilege there.
+    if (process.platform === "win32") return;
+    const [dir, real, outside] = [await freshDir(), dirname(await freshDir()), dirname(await freshDir())];
+    await symlink(real, dir);
+    await writeFile(join(outside, "key.part"), "secret");
+    await utimes(join(outside, "key.part"), 1, 1);
+    for (const name of ["a", ".unfinished"]) await symlink(outside, join(dir, name));
+    const target = new DirectoryTarget(dir);
+    async function* content() {
+      assert.deepEqual(await readdir(outside), ["key.part"]);
+      yield new Uint8Array(1);
+    }
+    await target.create("b/file", content(), 1);
+    await symlink(join(outside, "key.part"), join(dir, "b/link"));
+    for (const call of [
+      () => target.create("a/file", content(), 1),
+      () => target.remove("a/key.part"),
+      () => target.has("a/key.part"),
+      () => target.scan("a/").next(),
+      () => readAll(target, "a/key.part"),
+      () => readAll(target, "b/link"),
+    ])
+      await assert.rejects(call, /is a symbolic link/);
+    await target.remove("b/link");
+    await target.removeUnfinished(0);
+    assert.deepEqual(await readdir(outside), ["key.part"]);
   });
 
   it("removes a timeline's directory with its last file", async () => {

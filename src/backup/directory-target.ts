@@ -1,11 +1,11 @@
-/** A backup target in a directory, local or on a network file system. */
-import { statSync } from "node:fs";
-import { access, chmod, chown, constants, link, readdir, rmdir, stat, unlink } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+/** A backup target in a directory, local or on a network file system. Follows no symbolic link below that directory. */
+import { lstatSync } from "node:fs";
+import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../lib/runtime/disk.ts";
-import { exists } from "../lib/runtime/exists.ts";
 import { NewFile } from "../lib/runtime/new-file.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
+import { type OpenDir, openDirNoFollow, openNoFollow, unpinned, withoutPins } from "./no-follow.ts";
 import { sortedNames } from "./sorted-names.ts";
 import {
   type BackupContent,
@@ -59,10 +59,11 @@ export class DirectoryTarget implements BackupTarget {
     options: ListOptions = {},
   ): AsyncGenerator<readonly ListedFile[], void, undefined> {
     const parent = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-    const dir = this.#path(parent);
+    const action = `list ${join(this.#dir, parent)}`;
+    const dir = await this.#call(this.#others, action, () => unlessMissing(this.#openDir(parent)));
+    if (dir === undefined) return;
     const after = options.startAfter?.startsWith(parent) ? options.startAfter.slice(parent.length) : "";
-    const pages = sortedNames(dir, prefix.slice(parent.length), after);
-    const action = `list ${dir}`;
+    const pages = sortedNames(dir.path, prefix.slice(parent.length), after);
     try {
       for (let isFirst = true; ; isFirst = false) {
         // A directory that disappears in the middle of a listing is an error.
@@ -72,20 +73,25 @@ export class DirectoryTarget implements BackupTarget {
         const files = names.map((name) => ({ name: parent + name, bytes: 0 }));
         yield options.skipSizes
           ? files
-          : await this.#call(this.#others, action, () => this.#withSizes(files, options));
+          : await this.#call(this.#others, action, () => this.#withSizes(dir, files, options));
       }
     } finally {
       await pages.return();
+      await dir.close();
     }
   }
 
   /** Drops subdirectories, and files that were deleted after they were listed. */
-  async #withSizes(files: readonly ListedFile[], { mayBlock }: ListOptions): Promise<ListedFile[]> {
+  async #withSizes(
+    dir: OpenDir,
+    files: readonly ListedFile[],
+    { mayBlock }: ListOptions,
+  ): Promise<ListedFile[]> {
     const found: ListedFile[] = [];
     for (const { name } of files) {
-      const path = `${this.#dir}/${name}`;
-      const stats = mayBlock ? statSync(path, { throwIfNoEntry: false }) : await unlessMissing(stat(path));
-      if (stats?.isFile()) found.push({ name, bytes: stats.size });
+      const path = `${dir.path}/${basename(name)}`;
+      const stats = mayBlock ? lstatSync(path, { throwIfNoEntry: false }) : await unlessMissing(lstat(path));
+      if (stats?.isDirectory() === false) found.push({ name, bytes: stats.size });
     }
     return found;
   }
@@ -93,19 +99,19 @@ export class DirectoryTarget implements BackupTarget {
   async directories(): Promise<readonly string[]> {
     const read = () => unlessMissing(readdir(this.#dir, { withFileTypes: true }));
     const entries = (await this.#call(this.#others, `list ${this.#dir}`, read)) ?? [];
-    // Symbolic links count, and so do entries whose type the file system does not report.
+    // Symbolic links count, so that a restore reports them, and so do entries whose type the file system does not report.
     const isListed = (name: string) => !name.startsWith(unfinishedPrefix) && name !== "lost+found";
     return entries.flatMap((entry) => (!entry.isFile() && isListed(entry.name) ? entry.name : [])).sort();
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
     const call = <T>(run: () => Promise<T>) => this.#call(this.#others, `read ${name}`, run);
-    const file = await call(() => nodeDisk.open(this.#path(name), "read"));
+    const file = await call(() => this.#at(name, openNoFollow));
     try {
       // Most files are small, so the buffer starts small.
       for (let at = 0; ; ) {
         const chunk = new Uint8Array(Math.min(Math.max(4 * at, 4096), readBytes));
-        const count = await call(() => file.read(chunk, at));
+        const { bytesRead: count } = await call(() => file.read(chunk, 0, chunk.length, at));
         if (count === 0) return;
         yield chunk.subarray(0, count);
         at += count;
@@ -122,82 +128,94 @@ export class DirectoryTarget implements BackupTarget {
     signal?: AbortSignal,
   ): Promise<void> {
     const call = <T>(run: () => Promise<T>) => this.#call(this.#uploads, `write ${name}`, run);
-    const path = this.#path(name);
-    const partName = `${randomU64().toString(16).padStart(16, "0")}.part`;
-    const unfinished = join(await call(() => this.#unfinishedDir()), partName);
-    const file = await call(() => NewFile.create(unfinished, totalBytes));
+    const unfinished = await call(() => this.#openUnfinishedDir());
+    const part = join(unfinished.path, `${randomU64().toString(16).padStart(16, "0")}.part`);
+    const publish = async (path: string) => {
+      const isNew = await linkOrRename(part, path);
+      if (isNew) await nodeDisk.syncDir(dirname(path));
+      return isNew;
+    };
     try {
+      const file = await call(() => NewFile.create(part, totalBytes));
       try {
-        await call(() => shareWithGroup(unfinished, this.#dir, 0o660));
+        await call(() => shareWithGroup(file.handle, this.#dir, 0o660));
         for await (const chunk of checkedContent(content, totalBytes, signal))
           await call(() => file.add(chunk));
         await call(() => file.finish());
       } finally {
-        await this.#uploads.run(() => file.close());
+        await call(() => file.close());
       }
-      await call(() => makeSharedDir(dirname(path)));
-      if (!(await call(() => linkOrRename(unfinished, path)))) throw new NameTakenError(this.location, name);
-      await call(() => nodeDisk.syncDir(dirname(path)));
+      if (!(await call(() => this.#at(name, publish, true)))) throw new NameTakenError(this.location, name);
     } finally {
       // Already gone after a rename. After a failure, `removeUnfinished` deletes it later.
-      await this.#uploads.run(() => unlink(unfinished)).catch(() => {});
+      await this.#uploads.run(() => unlink(part).finally(unfinished.close)).catch(() => {});
     }
   }
 
-  /**
-   * Returns the directory for incomplete files: the common one, or a per-user one if the common one is not
-   * writable.
-   */
-  async #unfinishedDir(): Promise<string> {
-    const common = join(this.#dir, unfinishedPrefix);
-    await makeSharedDir(common);
-    const isDenied = await access(common, constants.W_OK).then(
-      () => false,
-      (error: unknown) => codeOf(error) === "EACCES",
-    );
-    if (!isDenied) return common;
-    const own = `${common}-${process.getuid?.()}`;
-    await makeSharedDir(own);
-    return own;
+  /** Opens the directory for incomplete files: the common one, or a per-user one if that is not writable or is a link. */
+  async #openUnfinishedDir(): Promise<OpenDir> {
+    await makeSharedDir(this.#dir);
+    let common: OpenDir | undefined;
+    try {
+      common = await this.#openDir(unfinishedPrefix, true);
+      await access(common.path, constants.W_OK);
+      return common;
+    } catch (error) {
+      const isDenied = codeOf(error) === "EACCES" || codeOf(error) === "ELOOP";
+      if (!isDenied) return common ?? Promise.reject(error);
+      await common?.close();
+      return this.#openDir(`${unfinishedPrefix}-${process.getuid?.()}`, true);
+    }
   }
 
   async remove(name: string): Promise<void> {
-    const path = this.#path(name);
     await this.#call(this.#others, `remove ${name}`, async () => {
-      await unlessMissing(unlink(path));
+      await unlessMissing(this.#at(name, unlink));
       // Succeeds only after the last file of a timeline.
-      if (dirname(path) !== this.#dir) await rmdir(dirname(path)).catch(() => {});
+      if (name.includes("/")) await this.#at(dirname(name), rmdir).catch(() => {});
     });
   }
 
   async has(name: string): Promise<boolean> {
-    const find = () => unlessMissing(stat(this.#path(name)));
+    const find = () => unlessMissing(this.#at(name, (path) => lstat(path)));
     return (await this.#call(this.#uploads, `look up ${name}`, find)) !== undefined;
   }
 
   async removeUnfinished(olderThanMs: number): Promise<void> {
-    const namesIn = (dir: string) => this.#others.run(() => readdir(dir)).catch(() => []);
-    for (const dir of (await namesIn(this.#dir)).filter((name) => name.startsWith(unfinishedPrefix))) {
-      for (const name of await namesIn(join(this.#dir, dir))) {
-        const path = join(this.#dir, dir, name);
-        const removeIfIdle = async () => {
-          if (Date.now() - (await stat(path)).mtimeMs > Math.min(olderThanMs, idleMs)) await unlink(path);
-        };
-        // Another member may complete its file at any time.
-        await this.#others.run(removeIfIdle).catch(() => {});
-      }
+    // Another member may complete its file at any time.
+    const attempt = <T>(name: string, use: (path: string) => Promise<T>) =>
+      this.#others.run(() => this.#at(name, use)).catch(() => undefined);
+    const namesIn = async (dir: string) => (await attempt(`${dir}/`, (path) => readdir(path))) ?? [];
+    const removeIfIdle = async (path: string) => {
+      if (Date.now() - (await lstat(path)).mtimeMs > Math.min(olderThanMs, idleMs)) await unlink(path);
+    };
+    for (const dir of (await namesIn("")).filter((name) => name.startsWith(unfinishedPrefix))) {
+      for (const name of await namesIn(dir))
+        if (name.endsWith(".part")) await attempt(`${dir}/${name}`, removeIfIdle);
     }
   }
 
-  #path(name: string): string {
-    return join(this.#dir, ...name.split("/"));
+  /** Calls `use` with a path to `name` that leads through no link. `use` must not follow the last component. */
+  async #at<T>(name: string, use: (path: string) => Promise<T>, createsDir = false): Promise<T> {
+    const start = name.lastIndexOf("/") + 1;
+    const dir = await this.#openDir(name.slice(0, start), createsDir);
+    return use(join(dir.path, name.slice(start))).finally(dir.close);
+  }
+
+  async #openDir(name: string, creates = false): Promise<OpenDir> {
+    let dir = unpinned(this.#dir);
+    for (const part of name.split("/").filter(Boolean)) {
+      const path = join(dir.path, part);
+      dir = await (creates ? openOrMakeDir(path) : openDirNoFollow(path)).finally(dir.close);
+    }
+    return dir;
   }
 
   async #call<T>(queue: CallQueue, action: string, run: () => Promise<T>): Promise<T> {
     try {
       return await queue.run(run);
     } catch (error) {
-      const message = `${this.location}: could not ${action}: ${(error as Error).message}`;
+      const message = `${this.location}: could not ${action}: ${withoutPins((error as Error).message)}`;
       throw new BackupTargetError(message, { cause: error, isMissing: codeOf(error) === "ENOENT" });
     }
   }
@@ -215,23 +233,42 @@ function unlessMissing<T>(call: Promise<T>): Promise<T | undefined> {
 async function makeSharedDir(dir: string): Promise<void> {
   if ((await unlessMissing(stat(dir))) !== undefined || dirname(dir) === dir) return;
   await makeSharedDir(dirname(dir));
-  await nodeDisk.makeDir(dir);
-  await shareWithGroup(dir, dirname(dir), 0o2770);
+  await (await openOrMakeDir(dir)).close();
+}
+
+async function openOrMakeDir(path: string): Promise<OpenDir> {
+  const existing = await unlessMissing(openDirNoFollow(path));
+  if (existing !== undefined) return existing;
+  await nodeDisk.makeDir(path);
+  const dir = await openDirNoFollow(path);
+  const owned: Owned = {
+    stat: () => stat(dir.path),
+    chown: (uid, gid) => chown(dir.path, uid, gid),
+    chmod: (mode) => chmod(dir.path, mode),
+  };
+  await shareWithGroup(owned, dirname(path), 0o2770);
+  return dir;
+}
+
+interface Owned {
+  stat(): Promise<{ readonly uid: number; readonly gid: number }>;
+  chown(uid: number, gid: number): Promise<void>;
+  chmod(mode: number): Promise<void>;
 }
 
 /**
- * Backups are private to their user unless the operator made `parent` group-writable. Then `path` gets that group and `mode`, whatever
+ * Backups are private to their user unless the operator made `parent` group-writable. Then `file` gets that group and `mode`, whatever
  * the umask is, so that members with other user IDs can continue and expire the backup. A directory like /tmp does not count.
  */
-async function shareWithGroup(path: string, parent: string, mode: number): Promise<void> {
-  const { mode: parentMode, gid } = await stat(parent);
-  const isPublicTemporary = (parentMode & 0o1002) === 0o1002;
-  if (process.platform === "win32" || (parentMode & 0o020) === 0 || isPublicTemporary) return;
+async function shareWithGroup(file: Owned, parent: string, mode: number): Promise<void> {
   try {
-    const own = await stat(path);
-    if (own.gid !== gid) await chown(path, own.uid, gid);
+    const { mode: parentMode, gid } = await stat(parent);
+    const isPublicTemporary = (parentMode & 0o1002) === 0o1002;
+    if (process.platform === "win32" || (parentMode & 0o020) === 0 || isPublicTemporary) return;
+    const own = await file.stat();
+    if (own.gid !== gid) await file.chown(own.uid, gid);
     // systemd's RestrictSUIDSGID forbids the setgid bit, which is only a convenience here.
-    await chmod(path, mode).catch(() => chmod(path, mode & 0o777));
+    await file.chmod(mode).catch(() => file.chmod(mode & 0o777));
   } catch {
     // This user is not in that group, or the mount fixes owners and modes. The path stays as it was created.
   }
@@ -246,7 +283,7 @@ async function linkOrRename(from: string, to: string): Promise<boolean> {
     if (codeOf(error) === "EEXIST") return false;
     if (!noLinkCodes.includes(codeOf(error))) throw error;
   }
-  if (await exists(to)) return false;
+  if (await unlessMissing(lstat(to))) return false;
   await nodeDisk.rename(from, to);
   return true;
 }

@@ -3,13 +3,13 @@
  *
  * Large files use direct I/O (O_DIRECT), which leaves the page cache to other data and needs a quarter of the
  * CPU time: writing and syncing 16 MiB on ext4 takes 6 ms instead of 26 ms. Linux requires block alignment
- * for it, in the file and in memory. If the file system does not support it (tmpfs, some network mounts), the
- * kernel rejects the entire call, and the write falls back to the page cache.
+ * for it, in the file and in memory, so the rest goes through a second descriptor. Only local file systems get
+ * direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
  */
 import { close, constants, open, write } from "node:fs";
-import type { DiskFile } from "../disk.ts";
+import { type FileHandle, open as openHandle, statfs } from "node:fs/promises";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
-import { nodeDisk } from "./disk.ts";
+import { writeAll } from "./disk.ts";
 
 /** The largest block size of any drive. */
 const blockBytes = 4096;
@@ -21,6 +21,9 @@ const largeBytes = 256 * 1024;
 /** On Deno, `fs.write` would block the event loop until the drive responds. */
 const canUseDirectIo = process.platform === "linux" && process.versions["deno"] === undefined;
 
+/** The `statfs` types of ext4, XFS, Btrfs, F2FS and overlayfs. */
+const localTypes = [0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x794c7630];
+
 /** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
 let spareMemory: Uint8Array | undefined;
 
@@ -31,30 +34,39 @@ interface Direct {
 }
 
 export class NewFile {
-  readonly #file: DiskFile;
+  /** For changing the owner and the mode. */
+  readonly handle: FileHandle;
   readonly #direct: Direct | undefined;
   #bufferedBytes = 0;
   /** File offset of the next write. */
   #position = 0;
 
-  private constructor(file: DiskFile, direct: Direct | undefined) {
-    this.#file = file;
+  private constructor(file: FileHandle, direct: Direct | undefined) {
+    this.handle = file;
     this.#direct = direct;
   }
 
-  /** Creates the file, or truncates an existing one. Like all methods, rejects with `node:fs` errors. */
+  /** Creates the file, whose name must be unused. Like all methods, rejects with `node:fs` errors. */
   static async create(path: string, expectedBytes: number): Promise<NewFile> {
-    const file = await nodeDisk.open(path, "create");
+    const file = await openHandle(path, "wx", 0o600);
     return new NewFile(
       file,
-      canUseDirectIo && expectedBytes >= largeBytes ? await openDirect(path) : undefined,
+      canUseDirectIo && expectedBytes >= largeBytes
+        ? await openDirect(`/proc/self/fd/${file.fd}`)
+        : undefined,
     );
+  }
+
+  #write(bytes: Uint8Array, position: number): Promise<void> {
+    const writeSome = async (_: Uint8Array, offset: number, at: number) =>
+      (await this.handle.write(bytes, offset, bytes.length - offset, at)).bytesWritten;
+    return writeAll(writeSome, bytes, position);
   }
 
   /** Appends bytes. Calls must not overlap. */
   async add(bytes: Uint8Array): Promise<void> {
     if (this.#direct === undefined) {
-      await this.#file.write(bytes, this.#position);
+      await this.#write(bytes, this.#position);
       this.#position += bytes.length;
       return;
     }
@@ -85,14 +97,14 @@ export class NewFile {
   /** Resolves when the file's contents are durable. Nothing may be appended afterwards. */
   async finish(): Promise<void> {
     if (this.#direct !== undefined) await this.#flushBuffer(this.#direct);
-    await this.#file.sync();
+    await this.handle.datasync();
   }
 
   async #flushBuffer({ fd, memory }: Direct): Promise<void> {
     const alignedBytes = this.#bufferedBytes - (this.#bufferedBytes % blockBytes);
     const written = alignedBytes === 0 ? 0 : await writeBlocks(fd, memory, alignedBytes, this.#position);
     if (written < this.#bufferedBytes) {
-      await this.#file.write(memory.subarray(written, this.#bufferedBytes), this.#position + written);
+      await this.#write(memory.subarray(written, this.#bufferedBytes), this.#position + written);
     }
     this.#position += this.#bufferedBytes;
     this.#bufferedBytes = 0;
@@ -104,15 +116,17 @@ export class NewFile {
       await new Promise<void>((resolve) => close(fd, () => resolve()));
       spareMemory = memory;
     }
-    await this.#file.close();
+    await this.handle.close();
   }
 }
 
 /** Resolves to undefined if direct I/O is unavailable. */
-function openDirect(path: string): Promise<Direct | undefined> {
+async function openDirect(path: string): Promise<Direct | undefined> {
+  const { type } = await statfs(path).catch(() => ({ type: 0 }));
+  if (!localTypes.includes(type >>> 0)) return undefined;
   const memory = spareMemory ?? alignedMemory(pages);
   spareMemory = undefined;
-  if (memory === undefined) return Promise.resolve(undefined);
+  if (memory === undefined) return undefined;
   return new Promise((resolve) => {
     open(path, constants.O_WRONLY | constants.O_DIRECT, (error, fd) =>
       resolve(error ? undefined : { fd, memory }),
