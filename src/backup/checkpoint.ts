@@ -22,7 +22,15 @@ export interface VerifiedFiles {
   readonly bytes: number;
 }
 
+/** The marker that a member expects in its target (target-identity.ts). Both fields are empty for a bucket. */
+export interface TargetIdentity {
+  /** This member's absolute path. */
+  readonly directory: string;
+  readonly id: string;
+}
+
 export interface Checkpoint {
+  readonly target?: TargetIdentity | undefined;
   /** The latest known timeline, and the highest index that its writer may have uploaded to it by then. */
   readonly written?: TimelineLink | undefined;
   /** That timeline's parent. */
@@ -45,10 +53,11 @@ export const encodeCheckpoint = ({ written, parent, epoch, ...rest }: Checkpoint
 
 /** Returns an empty checkpoint if `text` is invalid. */
 export function decodeCheckpoint(text: string): Checkpoint {
-  const fields = decodeState<Record<string, unknown> & Pick<Checkpoint, "verified">>(text);
+  const fields = decodeState<Record<string, unknown> & Pick<Checkpoint, "verified" | "target">>(text);
   if (fields === undefined) return {};
-  const { written, parent, isFromPeer, verified, hasKey } = fields;
+  const { written, parent, isFromPeer, verified, hasKey, target } = fields;
   return {
+    target: typeof target?.id === "string" ? target : undefined,
     written: linkFromJson(written),
     parent: linkFromJson(parent),
     isFromPeer: isFromPeer === true,

@@ -59,7 +59,7 @@ describe("EncryptedTarget", () => {
     async fresh() {
       const stored = new MemoryTarget();
       // The suite expects the sizes of the contents. age adds a header, and a tag to every 64 KiB.
-      const plainBytes = (bytes: number) => bytes - 184 - 16 * Math.ceil((bytes - 184) / 65_552);
+      const plainBytes = (bytes: number) => bytes - 198 - 16 * Math.ceil((bytes - 198) / 65_552);
       async function* scan(prefix: string) {
         for await (const page of stored.scan(prefix))
           yield page.map(({ name, bytes }) => ({ name, bytes: plainBytes(bytes) }));
@@ -112,7 +112,7 @@ describe("EncryptedTarget", () => {
       const modified = [0, 40, 150, 170, 1000, intact.length - 1].map((at) =>
         intact.with(at, intact[at]! ^ 1),
       );
-      const truncated = [0, 10, 100, 184, 184 + 65_552, -1].map((end) => intact.subarray(0, end));
+      const truncated = [0, 10, 100, 198, 198 + 65_552, -1].map((end) => intact.subarray(0, end));
       for (const bytes of [...modified, ...truncated, content]) {
         stored.files.set(name, bytes);
         await assert.rejects(readAll(target, name), type);

@@ -25,7 +25,7 @@ import { planCatchUp } from "../server/datadir/plan-start.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { formatId } from "../state/membership/member.ts";
 import { listErrorsOf, readCatalog } from "./catalog.ts";
-import { decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
 import { type Comparison, compareWithBackup, endOf, revisionOf } from "./compare.ts";
 import { fingerprintOf } from "./fingerprint.ts";
 import type { BackupTarget } from "./target.ts";
@@ -133,7 +133,8 @@ export class HistoryGuard {
       const replaces = related
         .filter((history) => isChosen(record) || revisionOf(history) < revision)
         .map(endOf);
-      const checkpoint = encodeCheckpoint({ epoch: { id: epochId, replaces } });
+      const { target } = await this.#readCheckpoint();
+      const checkpoint = encodeCheckpoint({ target, epoch: { id: epochId, replaces } });
       await replaceFile(nodeDisk, this.#member, names.checkpoint, checkpoint);
     }
     await this.clear();
@@ -145,14 +146,14 @@ export class HistoryGuard {
     return writeHistoryRecord(this.#member, {});
   }
 
+  async #readCheckpoint(): Promise<Checkpoint> {
+    return (await readState(nodeDisk, join(this.#member, names.checkpoint), decodeCheckpoint)).value ?? {};
+  }
+
   /** Resolves with the reason if the target's contents prove nothing. `signal` is set before a start. */
   async #compare(data: Position, record: HistoryRecord, signal?: AbortSignal): Promise<Comparison | string> {
     const { name, initialCluster, initialClusterToken } = this.#config;
-    const { value: checkpoint = {} } = await readState(
-      nodeDisk,
-      join(this.#member, names.checkpoint),
-      decodeCheckpoint,
-    );
+    const checkpoint = await this.#readCheckpoint();
     const { histories } = await readCatalog(this.#target, {
       skipSizes: true,
       // An epoch must name every history that it replaces.

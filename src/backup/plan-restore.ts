@@ -1,7 +1,7 @@
 /** Selects the history, the snapshot and the entries that restore one recovery point. */
 
 import type { Revision } from "../lib/ids.ts";
-import { forkIndexOf } from "./catalog.ts";
+import { type Catalog, forkIndexOf, historyEndingAt, listErrorsOf } from "./catalog.ts";
 import { describeHole, type History, type Window, withoutReplaced } from "./histories.ts";
 import type { RecoveryPoint } from "./names.ts";
 import type { SnapshotFile } from "./read-files.ts";
@@ -46,6 +46,44 @@ export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
   );
 }
 
+/** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
+export function candidateHistories(
+  { histories, timelines }: Catalog,
+  location: string,
+  timeline?: string,
+): readonly History[] {
+  const tip = timeline === undefined ? undefined : timelines.get(timeline);
+  if (timeline !== undefined && tip === undefined) {
+    throw new Error(`${location} has no timeline ${timeline}: \`etclite utl backups -w table\` lists them`);
+  }
+  const candidates = tip === undefined ? histories : [historyEndingAt(tip, timelines)];
+  // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
+  const [listError] = listErrorsOf(candidates.map((history) => history.tip));
+  if (listError !== undefined) {
+    throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
+  }
+  if (candidates.every(({ windows }) => windows.length === 0)) {
+    throw new Error(`${location} has no recovery points: is it the target of --backup-to?`);
+  }
+  return candidates;
+}
+
+/** The plan of a restore without an operator. The writer checks its backup with it. @throws Error with the reason to wait. */
+export function planAutomaticRestore(
+  catalog: Catalog,
+  location: string,
+  tokenDigest: string | undefined,
+): RestorePlan {
+  const plan = planRestore(candidateHistories(catalog, location), {});
+  const info = plan.history.lineage.findLast(({ timeline }) => timeline.info)?.timeline.info;
+  // Timelines of earlier versions have no digest.
+  if (info?.tokenDigest === undefined || info.tokenDigest === tokenDigest) return plan;
+  throw new Error(
+    `the backup was written by ${describeWriter(info)} with another --initial-cluster-token: ` +
+      "if the configuration was copied from another site, correct --backup-to, and otherwise the token",
+  );
+}
+
 function planLatest(histories: readonly History[]): RestorePlan {
   const history = onlyOne(withoutReplaced(histories));
   const window = history.windows.at(-1)!;
@@ -54,7 +92,7 @@ function planLatest(histories: readonly History[]): RestorePlan {
 
 /** Names a history with later revisions than the plan's window and no snapshot. It may be the one that the operator wants. */
 export function strandedAfter(histories: readonly History[], { window }: RestorePlan): string | undefined {
-  const tip = histories.find(
+  const tip = withoutReplaced(histories).find(
     ({ windows, segments }) =>
       windows.length === 0 && segments.some(({ last }) => last.revision > window.to.revision),
   )?.tip;

@@ -108,3 +108,19 @@ export async function readAll(target: BackupTarget, name: string): Promise<Uint8
   for await (const chunk of target.read(name)) chunks.push(chunk);
   return concatBytes(chunks);
 }
+
+/** Lists a few files. */
+export async function namesWith(target: BackupTarget, prefix: string): Promise<string[]> {
+  const names: string[] = [];
+  for await (const page of target.scan(prefix, { skipSizes: true }))
+    names.push(...page.map(({ name }) => name));
+  return names;
+}
+
+/** Creates a small file, unless it exists. */
+export async function createText(target: BackupTarget, name: string, text: string): Promise<void> {
+  const bytes = new TextEncoder().encode(text);
+  await target.create(name, [bytes], bytes.length).catch((error: unknown) => {
+    if (!(error instanceof NameTakenError)) throw error;
+  });
+}

@@ -9,6 +9,7 @@ import { bytesOf } from "../backup/histories.ts";
 import { HistoryGuard } from "../backup/history-guard.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
+import { directoryOf } from "../backup/target-identity.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
 import { createBackupMetrics, registerProgress } from "../backup/writer/metrics.ts";
 import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points-file.ts";
@@ -135,10 +136,14 @@ async function startWriter(
       timelineFilesMax: 4096,
     },
     target,
+    directory: directoryOf(config.backupTo),
     keyIds: target.keyIds,
     server: {
       get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.log.term;
+      },
+      get isAuthEnabled() {
+        return server.auth.enabled || server.auth.isPendingEnable;
       },
       get applied() {
         const { appliedIndex: index, appliedTerm: term, revision } = server.store.position;

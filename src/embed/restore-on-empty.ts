@@ -124,6 +124,7 @@ export class MemberRestorer implements Restorer {
       member: { ...this.#dirs, name, initialCluster: new Map([[name, peerUrls]]), initialClusterToken },
       timeline: timelineSettingsOf(config),
       backupDelayMs: config.backupDelayMs,
+      enablesAuth: config.enableAuthorization,
       action: actionOf(config, peerUrls, replacement && member),
       isNeeded: (target: BackupTarget) => this.#isNeeded(target, replacement),
     };

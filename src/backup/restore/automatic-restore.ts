@@ -7,15 +7,19 @@ import type { RestoreControl } from "../../replication/raft/auto/supervise-resto
 import type { ReplacedData } from "../../server/datadir/history-record.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
+import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
+import { openBackend } from "../../storage/backend/open.ts";
+import { grantPermit, hasPermit } from "../auth-permit.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
 import { revisionOf } from "../compare.ts";
 import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
+import { planAutomaticRestore } from "../plan-restore.ts";
 import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
 import { describeWriter } from "../timeline-file.ts";
 import { type FirstTimeline, uploadFirstSnapshot } from "./first-snapshot.ts";
 import { MeteredTarget } from "./metered-target.ts";
-import { type Restored, restoreBackup, revisionBump } from "./restore-backup.ts";
+import { cacheBytes, type Restored, restoreBackup, revisionBump } from "./restore-backup.ts";
 
 export interface AutomaticRestoreOptions {
   /** Called for each attempt, so that a corrected key file takes effect. */
@@ -23,6 +27,8 @@ export interface AutomaticRestoreOptions {
   readonly member: NewMemberOptions;
   readonly timeline: FirstTimeline;
   readonly backupDelayMs: number;
+  /** `--enable-authorization` */
+  readonly enablesAuth: boolean;
   /** Runs before each attempt. Resolves with false if there is nothing to restore; a rejection is the reason to wait. */
   readonly isNeeded: (target: BackupTarget) => Promise<boolean>;
   /** The ways out of a wait, for the log. */
@@ -114,7 +120,7 @@ export async function restoreAutomatically(
     target.inner = opened;
     if (!(await options.isNeeded(target))) return undefined;
     const catalog = await readCatalog(target, { skipSizes: true });
-    checkToken(catalog, timeline);
+    planAutomaticRestore(catalog, target.location, timeline.tokenDigest);
     if (replaced?.revision && catalog.histories.every((history) => revisionOf(history) < replaced.revision))
       throw new Error(`the backup does not reach revision ${replaced.revision}, which this member has`);
     const watchMs = quietMs(catalog, options.backupDelayMs, systemClock.wallMs());
@@ -127,26 +133,35 @@ export async function restoreAutomatically(
     return restoreBackup({ ...source, ...member, isAutomatic: true }, logger, async (store) => {
       // The download may have taken hours.
       await checkUnchanged(target, catalog);
-      const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId: opened.keyIds[0] }, signal);
+      const [keyId] = opened.keyIds;
+      const needsPermit =
+        keyId !== undefined && !options.enablesAuth && !(await hasAuthentication(store.dir));
+      if (needsPermit && opened.usesPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
+      const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
       // A failed upload does not repeat the download.
       return retry(async () => {
         await control.whenAllEmpty();
         progress("uploading the first snapshot of the new history");
+        if (needsPermit) await grantPermit(target, keyId);
         return upload();
       });
     }).finally(() => abandonAutomaticRestore(member));
   });
 }
 
-/** Timelines of earlier versions have no digest. */
-function checkToken({ histories }: Catalog, { tokenDigest }: FirstTimeline): void {
-  const infos = histories.flatMap(({ tip, windows }) => (windows.length > 0 && tip.info) || []);
-  if (infos.length === 0 || infos.some((info) => (info.tokenDigest ?? tokenDigest) === tokenDigest)) return;
-  throw new Error(
-    `the backup was written by ${describeWriter(infos[0]!)} with another --initial-cluster-token: ` +
-      "if the configuration was copied from another site, correct --backup-to, and otherwise the token",
-  );
+async function hasAuthentication(dir: string): Promise<boolean> {
+  const backend = await openBackend({ kind: "sqlite", dir, cacheBytes });
+  try {
+    const rows = backend.meta(authBuckets.auth, undefined, 1000);
+    return rows.some(({ key, value }) => key === authEnabledKey && value[0] === 1);
+  } finally {
+    await backend.close();
+  }
 }
+
+const noPermitMessage =
+  "the latest recovery point has authentication disabled, but the backup has no valid file authentication-off-*, so later " +
+  "files may have been deleted: start with --enable-authorization, or restore by hand if the cluster had no authentication";
 
 /** Lists only what follows the end of each history. */
 async function checkUnchanged(target: BackupTarget, { timelines, histories }: Catalog): Promise<void> {

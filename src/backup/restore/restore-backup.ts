@@ -29,13 +29,20 @@ import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../catalog.ts";
+import { type Catalog, readCatalog } from "../catalog.ts";
 import { encodeCheckpoint } from "../checkpoint.ts";
 import { endOf, relatedHistories } from "../compare.ts";
-import type { History } from "../histories.ts";
-import { type Goal, gapAfter, planRestore, type RestorePlan, strandedAfter } from "../plan-restore.ts";
+import {
+  candidateHistories,
+  type Goal,
+  gapAfter,
+  planRestore,
+  type RestorePlan,
+  strandedAfter,
+} from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
+import { readIdentity } from "../target-identity.ts";
 import type { Epoch, TimelineLink } from "../timeline-file.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot, snapshotSize } from "./fetch-snapshot.ts";
@@ -114,8 +121,13 @@ export async function restoreBackup(
     const { tip } = restored.plan.history;
     const sources = histories.filter(({ lineage }) => lineage.some(({ timeline }) => timeline === tip));
     const epoch = { id: newEpochId(), replaces: relatedHistories(histories, sources, site).map(endOf) };
+    const target = await readIdentity(options.target, epoch.id);
     const written = await startHistory?.({ dir, cluster: cluster!, epoch });
-    await writeTextFile(nodeDisk, join(dirname(dir), names.checkpoint), encodeCheckpoint({ epoch, written }));
+    await writeTextFile(
+      nodeDisk,
+      join(dirname(dir), names.checkpoint),
+      encodeCheckpoint({ epoch, written, target }),
+    );
     // The old cluster may run until the new one starts.
     if (written === undefined && options.bumpRevision > 0)
       await writeHistoryRecord(dirname(dir), { epochId: epoch.id });
@@ -137,7 +149,7 @@ export async function restoreStore(
 ): Promise<Restored> {
   const { target, goal } = source;
   const catalog = source.catalog ?? (await readCatalog(target, { skipSizes: true }));
-  const plan = planRestore(candidateHistories(catalog, source), goal);
+  const plan = planRestore(candidateHistories(catalog, target.location, source.timeline), goal);
   const copy = {
     purpose: "restore the backup",
     dir,
@@ -219,29 +231,6 @@ function checkReplacement(
     );
   }
   return isForced || hasRemovedMembers ? members.members().map(({ id }) => removedRow(id)) : [];
-}
-
-/** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
-function candidateHistories(
-  { histories, timelines }: Catalog,
-  { target, timeline }: BackupSource,
-): readonly History[] {
-  const tip = timeline === undefined ? undefined : timelines.get(timeline);
-  if (timeline !== undefined && tip === undefined) {
-    throw new Error(
-      `${target.location} has no timeline ${timeline}: \`etclite utl backups -w table\` lists them`,
-    );
-  }
-  const candidates = tip === undefined ? histories : [historyEndingAt(tip, timelines)];
-  // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
-  const [listError] = listErrorsOf(candidates.map((history) => history.tip));
-  if (listError !== undefined) {
-    throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
-  }
-  if (candidates.every(({ windows }) => windows.length === 0)) {
-    throw new Error(`${target.location} has no recovery points: is it the target of --backup-to?`);
-  }
-  return candidates;
 }
 
 /**

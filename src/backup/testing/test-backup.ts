@@ -31,8 +31,12 @@ interface TimelineOptions extends Partial<TimelineInfo> {
 }
 
 export class TestBackup {
-  readonly target = new MemoryTarget();
+  readonly target: MemoryTarget;
   #timelines = 0;
+
+  constructor(target = new MemoryTarget()) {
+    this.target = target;
+  }
 
   /** Adds a timeline and returns its ID. A file's description may end with its time label in seconds: `snapshot 10 @500`. */
   timeline({ log = "a", ...options }: TimelineOptions, ...files: readonly string[]): string {

@@ -6,14 +6,22 @@
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type VerifiedFiles } from "../checkpoint.ts";
+import {
+  type Checkpoint,
+  decodeCheckpoint,
+  encodeCheckpoint,
+  type TargetIdentity,
+  type VerifiedFiles,
+} from "../checkpoint.ts";
 import { BackupKeyError } from "../read-files.ts";
+import { adoptIdentity, confirmIdentity } from "../target-identity.ts";
 import { readHeads, type TimelineHead } from "../timelines.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
 import { type FoundParent, findParent } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
 import type { BackupProgress } from "./metrics.ts";
+import { PermitKeeper } from "./permit-keeper.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
 import { FileGoneError } from "./upload.ts";
@@ -29,6 +37,7 @@ export class BackupWriter {
   readonly #points: RecoveryPointIndex;
   readonly #failures: Failures;
   readonly #housekeeper: Housekeeper;
+  readonly #permit: PermitKeeper;
   readonly #pollIntervalMs: number;
   #checkpoint: Checkpoint;
   #checkpointWrite: Promise<void> = Promise.resolve();
@@ -48,6 +57,7 @@ export class BackupWriter {
     this.#checkpoint = checkpoint;
     this.#failures = new Failures(clock, logger, metrics.failures);
     this.#housekeeper = new Housekeeper(deps);
+    this.#permit = new PermitKeeper(deps);
     this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
   }
 
@@ -76,16 +86,17 @@ export class BackupWriter {
     if (!server.isLeaderReady) return undefined;
     const timeline = this.#timeline;
     const wallMs = clock.wallMs();
+    const isRestorable = !this.#housekeeper.hasProblem && !this.#permit.isMissing;
     if (timeline?.chain === undefined) {
       const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
       const waitingEntries = Math.max(0, server.applied.index - (timeline?.restorable?.index ?? 0));
       // A time label in the future gives no usable age.
-      return { latestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
+      return { latestMs: isRestorable && labelMs <= wallMs ? labelMs : 0, waitingEntries };
     }
     const waitingEntries = Math.max(0, server.applied.index - timeline.sentIndex);
     const lagMs = waitingEntries === 0 ? 0 : this.#waitedMs(timeline.sentIndex);
     return {
-      latestMs: Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)),
+      latestMs: isRestorable ? Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)) : 0,
       waitingEntries,
     };
   }
@@ -193,11 +204,41 @@ export class BackupWriter {
     const latest = peers.reduce((best, peer) => (indexOf(peer) > indexOf(best) ? peer : best), own);
     const isLater = latest.written?.timeline !== own.written?.timeline;
     if (this.#isStopping || this.#timeline !== undefined) return false;
-    const { verified } = peers.find(({ written }) => written?.timeline === own.written?.timeline) ?? own;
+    const { verified, target: reported } = isLater
+      ? latest
+      : (peers.find(({ written }) => written?.timeline === own.written?.timeline) ?? own);
+    const target = adoptIdentity(this.#deps.directory, own.target, reported);
     if (isLater) await this.#deps.history?.clear().catch(() => {});
-    if (isLater) await this.#saveCheckpoint({ ...latest, isFromPeer: true, hasKey: undefined });
+    if (isLater) await this.#saveCheckpoint({ ...latest, target, isFromPeer: true, hasKey: undefined });
     else if (verified?.last !== own.verified?.last) await this.#saveCheckpoint({ ...own, verified });
+    await this.#saveIdentity(target);
     return isLater;
+  }
+
+  async #saveIdentity(target: TargetIdentity | undefined): Promise<void> {
+    const known = this.#checkpoint.target;
+    if (target?.id !== known?.id || target?.directory !== known?.directory)
+      await this.#saveCheckpoint({ ...this.#checkpoint, target });
+  }
+
+  /** @throws BackupTargetError if the target is not the one that this cluster has been using. */
+  async #confirmTarget(): Promise<void> {
+    const { target, directory, peerCheckpoints } = this.#deps;
+    if (directory !== "" && this.#checkpoint.target === undefined) {
+      const peer = (await peerCheckpoints()).map(decodeCheckpoint).find((one) => one.target);
+      await this.#saveIdentity(adoptIdentity(directory, undefined, peer?.target));
+    }
+    await this.#saveIdentity(await confirmIdentity(target, directory, this.#checkpoint, () => this.#newId()));
+  }
+
+  async #prepareTarget(startsTimeline: boolean): Promise<void> {
+    await this.#confirmTarget();
+    if (startsTimeline) this.#permit.invalidate();
+    await this.#permit.update();
+  }
+
+  #newId(): string {
+    return `${this.#deps.random().toString(16)}${this.#deps.random().toString(16)}`;
   }
 
   async #backUp(): Promise<void> {
@@ -213,6 +254,7 @@ export class BackupWriter {
     } finally {
       log.retain(timeline.sentIndex);
     }
+    if (this.#permit.isDue) await this.#prepareTarget(false);
     await timeline.snapshotIfDue();
     if (!timeline.lacksSnapshot) this.#failures.succeeded();
   }
@@ -221,6 +263,8 @@ export class BackupWriter {
     const deps = this.#deps;
     const { target, server, logger } = deps;
     this.#points.discardAfter(server.applied.index);
+    // An empty mount point must not settle the comparison with the backup.
+    await this.#confirmTarget();
     const heads = await readHeads(target);
     await this.#checkEncryption([...heads.values()]);
     await this.#checkpointWrite;
@@ -239,9 +283,14 @@ export class BackupWriter {
     const context = {
       deps,
       points: this.#points,
-      epoch: { id: id || `${deps.random().toString(16)}${deps.random().toString(16)}`, replaces },
+      epoch: { id: id || this.#newId(), replaces },
       saveCheckpoint: (checkpoint: Checkpoint) =>
-        this.#saveCheckpoint({ ...checkpoint, verified: this.#checkpoint.verified }),
+        this.#saveCheckpoint({
+          ...checkpoint,
+          verified: this.#checkpoint.verified,
+          target: this.#checkpoint.target,
+        }),
+      prepareTarget: (startsTimeline: boolean) => this.#prepareTarget(startsTimeline),
       verifiedFiles: () => this.#checkpoint.verified,
       saveVerified: (verified: VerifiedFiles) => this.#saveCheckpoint({ ...this.#checkpoint, verified }),
       onStall: (error: Error) => this.#failures.failed(error),

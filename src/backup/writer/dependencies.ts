@@ -29,6 +29,8 @@ export interface BackupSettings extends RetentionPolicy {
 export interface BackedUpServer {
   /** Whether this member is the leader and has applied everything committed in earlier terms. */
   readonly isLeaderReady: boolean;
+  /** Also true while `--enable-authorization` is about to enable it. */
+  readonly isAuthEnabled: boolean;
   /** Whether an applied entry had no effect because of local corruption. */
   readonly isRejected?: IsRejected;
   /** The last applied entry and the revision after it. */
@@ -47,6 +49,8 @@ export interface BackedUpServer {
 export interface BackupDependencies {
   readonly settings: BackupSettings;
   readonly target: BackupTarget;
+  /** The absolute path of `target`; empty if it is not a directory. */
+  readonly directory: string;
   /** The keys with which `target` decrypts. It encrypts with the first; empty if it does not encrypt. */
   readonly keyIds: readonly string[];
   readonly server: BackedUpServer;

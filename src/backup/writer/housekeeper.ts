@@ -1,10 +1,13 @@
-/** Applies retention and warns about other histories in the target. Runs in the background: no upload waits for it. */
+/** Applies retention, and checks that a restore would choose this history. Runs in the background: no upload waits for it. */
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
 import type { History } from "../histories.ts";
+import { isTimelineId } from "../names.ts";
 import { runAhead } from "../read-files.ts";
 import { describeWriter } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
-import { expiredFiles } from "./retention.ts";
+import { replacedFiles } from "./replaced-histories.ts";
+import { findRestoreProblem, type RestoreProblem } from "./restore-check.ts";
+import { expiredFiles, type RetentionContext } from "./retention.ts";
 import type { TimelineWriter } from "./timeline-writer.ts";
 
 const intervalMs = 3_600_000;
@@ -14,6 +17,10 @@ const listedFilesPerInterval = 500;
 const unfinishedMs = 24 * 3_600_000;
 /** The pause after a run, as a multiple of that run's duration. It is capped at `intervalMs`. */
 const pauseFactor = 4;
+/** While a restore would fail, the directories are listed this often, so that the alert ends soon after the remedy. */
+const problemProbeMs = 60_000;
+/** A listing may lag, so a run that finds a problem is repeated after this fraction of its budget, which then quadruples. */
+const recheckFraction = 1 / 256;
 
 interface Observation {
   /** The name of the latest snapshot, or the tip and end index of a history without one. */
@@ -33,9 +40,20 @@ export class Housekeeper {
   #lastVerified: string | undefined;
   /** By the ID of each history's tip, as of the previous run. */
   #observed = new Map<string, Observation>();
+  #problem: RestoreProblem | undefined;
+  #rechecks = 0;
+  /** The timelines in the latest listing. */
+  #known = new Set<string>();
+  #probedMs = 0;
+  #probedTip: string | undefined;
 
   constructor(deps: BackupDependencies) {
     this.#deps = deps;
+  }
+
+  /** Whether an automatic restore would wait, or restore another history. */
+  get hasProblem(): boolean {
+    return this.#problem !== undefined;
   }
 
   /** Starts a run after each verified snapshot, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
@@ -43,14 +61,43 @@ export class Housekeeper {
     const nowMs = this.#deps.clock.monotonicMs();
     const verified = writer?.monitor.verified?.name;
     const isDue = nowMs >= this.#dueMs || (verified !== undefined && verified !== this.#lastVerified);
-    if (this.#running !== undefined || !isDue || nowMs < this.#pauseUntilMs) return;
-    this.#lastVerified = verified;
+    if (this.#running !== undefined || nowMs < this.#pauseUntilMs) return;
+    const tipId = writer?.tipId;
+    const probeMs = this.#probedMs + (this.hasProblem ? problemProbeMs : intervalMs);
+    if (!isDue && (verified === undefined || (tipId === this.#probedTip && nowMs < probeMs))) return;
+    [this.#lastVerified, this.#probedMs, this.#probedTip] = [verified, nowMs, tipId];
     this.#running = new AbortController();
-    void this.#run(writer, this.#running.signal);
+    void (isDue ? this.#run(writer, this.#running.signal) : this.#probe(writer!));
+  }
+
+  /** Lists only the directories, and calls for a run if they suggest another result of the restore's plan. Never rejects. */
+  async #probe(writer: TimelineWriter): Promise<void> {
+    const tipId = writer.tipId!;
+    const ids = (await this.#deps.target.directories().catch(() => undefined))?.filter(isTimelineId);
+    this.#running = undefined;
+    if (ids === undefined) return;
+    const isNew = (id: string) => !this.#known.has(id) && id !== tipId && id !== writer.tipId;
+    const hasChanged = this.hasProblem
+      ? [...this.#known].some((id) => !ids.includes(id))
+      : !ids.includes(tipId) || ids.some(isNew);
+    this.#known = new Set(ids);
+    if (hasChanged) this.#dueMs = 0;
+  }
+
+  #report(problem: RestoreProblem | undefined): void {
+    const { target, logger, metrics } = this.#deps;
+    const fields = { target: target.location, ...problem };
+    if (problem !== undefined) {
+      metrics.failures.inc();
+      logger.error("an automatic restore would not recover this cluster from its backup", fields);
+    } else if (this.hasProblem) logger.info("the backup can be restored automatically again", fields);
+    this.#problem = problem;
   }
 
   /** Aborts the current run, if any. */
   cancel(): void {
+    // The result may be obsolete when this member is the leader again.
+    if (this.hasProblem) this.#dueMs = 0;
     this.#running?.abort(new Error("this member no longer writes the backup"));
   }
 
@@ -66,9 +113,10 @@ export class Housekeeper {
     if (!signal.aborted) await target.removeUnfinished(unfinishedMs).catch(warn);
     const endMs = clock.monotonicMs();
     const budgetMs = (this.#listedFiles / listedFilesPerInterval) * intervalMs;
-    this.#dueMs = signal.aborted
-      ? 0
-      : endMs + Math.max(intervalMs, Math.min(budgetMs, settings.snapshotIntervalMs));
+    const recheckMs = Math.max(intervalMs, budgetMs) * recheckFraction * 4 ** this.#rechecks;
+    this.#rechecks = this.hasProblem ? this.#rechecks + 1 : 0;
+    const delayMs = Math.max(intervalMs, Math.min(budgetMs, settings.snapshotIntervalMs));
+    this.#dueMs = signal.aborted ? 0 : endMs + (this.hasProblem ? Math.min(recheckMs, delayMs) : delayMs);
     this.#pauseUntilMs = endMs + Math.min(pauseFactor * (endMs - startMs), intervalMs);
     this.#running = undefined;
   }
@@ -77,19 +125,24 @@ export class Housekeeper {
   async #applyRetention(writer: TimelineWriter | undefined, signal: AbortSignal): Promise<void> {
     const { target, settings, clock } = this.#deps;
     const tipIds = [writer?.tipId];
+    const snapshot = writer?.monitor.verified;
+    const ids = await target.directories();
     const catalog = await readCatalog(target, { skipSizes: true, signal });
+    // The catalog omits empty directories.
+    this.#known = new Set([...ids.filter(isTimelineId), ...catalog.timelines.keys()]);
+    if (snapshot) this.#report(findRestoreProblem(this.#deps, catalog, { tipId: tipIds[0]!, snapshot }));
     const segments = [...catalog.timelines.values()].flatMap((timeline) => timeline.segments);
     this.#listedFiles = segments.reduce((sum, { files }) => sum + files, 0);
     // The writer may have started a child timeline during the listing.
     tipIds.push(writer?.tipId);
     const history = tipIds.map((id) => ownHistory(catalog, id)).findLast(Boolean);
     this.#observe(catalog, history);
-    const batches = expiredFiles(target, catalog, {
+    const context: RetentionContext = {
       policy: settings,
       own: history && { history, verified: writer?.monitor.verified?.name },
       wallMs: clock.wallMs(),
       observedMs: ({ tip }) => clock.monotonicMs() - this.#observed.get(tip.id)!.sinceMs,
-    });
+    };
     let failure: unknown = listErrorsOf(catalog.timelines.values()).map((message) => new Error(message))[0];
     /** Timelines with a file that could not be deleted. Their metadata stays, so that the file remains part of its history. */
     const failed = new Set<string>();
@@ -101,13 +154,10 @@ export class Housekeeper {
         failed.add(timeline);
       });
     };
-    for await (const batch of batches) {
-      signal.throwIfAborted();
-      for await (const { result } of runAhead(batch, remove)) {
-        await result;
-        signal.throwIfAborted();
-      }
-    }
+    await removeAll(expiredFiles(target, catalog, context), remove, signal);
+    // While a restore would not choose this history, an operator may need the others.
+    if (snapshot && !this.hasProblem)
+      await removeAll(replacedFiles(target, catalog, context), (name) => target.remove(name), signal);
     if (failure !== undefined) throw failure;
   }
 
@@ -140,6 +190,20 @@ export class Housekeeper {
           { ...fields, "backup-revision": backupRevision, revision },
         );
       }
+    }
+  }
+}
+
+async function removeAll(
+  batches: AsyncIterable<readonly string[]>,
+  remove: (name: string) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  for await (const batch of batches) {
+    signal.throwIfAborted();
+    for await (const { result } of runAhead(batch, remove)) {
+      await result;
+      signal.throwIfAborted();
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Decides which files have expired. Each history is handled separately and always keeps its latest snapshot with the entries after it.
- * The rules and their reasons are in ../DESIGN.md.
+ * Replaced histories expire completely (replaced-histories.ts). The rules and their reasons are in ../DESIGN.md.
  */
 import type { Catalog } from "../catalog.ts";
 import { fingerprintOf } from "../fingerprint.ts";
@@ -86,7 +86,8 @@ export async function* expiredFiles(
   }
 }
 
-async function* expiredEntries(
+/** Yields the entries files of a timeline that end outside `kept`. */
+export async function* expiredEntries(
   target: BackupTarget,
   { id, segments }: Timeline,
   kept: readonly Kept[],
@@ -141,7 +142,7 @@ const isReadable = ({ lineage }: History): boolean =>
   lineage.every(({ timeline }) => timeline.listError === undefined);
 
 /** Another server's history is kept at least as long as that server was configured to keep it. */
-function retentionMsOf(history: History, { policy, own }: RetentionContext): number {
+export function retentionMsOf(history: History, { policy, own }: RetentionContext): number {
   const recordedMs =
     history === own?.history ? policy.retentionMs : (history.tip.info?.retentionMs ?? unknownRetentionMs);
   return Math.max(policy.retentionMs || Infinity, recordedMs || Infinity);
@@ -156,7 +157,8 @@ function expiredSnapshotCount(
   const { policy, own } = context;
   const { snapshots } = history;
   if (!isReadable(history)) return 0;
-  const byAge = expiredByAge(history, timelines, context);
+  // A snapshot expires when its successor is older than the retention period.
+  const byAge = Math.max(0, lastOlderThan(retentionMsOf(history, context), history, timelines, context));
   if (history !== own?.history) return byAge;
   const byCount = policy.snapshotsMax === 0 ? 0 : snapshots.length - policy.snapshotsMax;
   // An older snapshot is deleted only after a later one was read back successfully.
@@ -165,22 +167,26 @@ function expiredSnapshotCount(
 }
 
 /**
- * A snapshot expires when its successor is older than the retention period. Age is the sum of the steps between consecutive snapshots.
+ * The position of the last snapshot that is older than `retentionMs`, or -1. Age is the sum of the steps between consecutive snapshots.
  * Writers schedule snapshots on the monotonic clock, so a step far longer than their interval is a clock jump or downtime, and counts
  * as zero.
  */
-function expiredByAge(history: History, timelines: Catalog["timelines"], context: RetentionContext): number {
+export function lastOlderThan(
+  retentionMs: number,
+  history: History,
+  timelines: Catalog["timelines"],
+  context: RetentionContext,
+): number {
   const { snapshots } = history;
-  const retentionMs = retentionMsOf(history, context);
   let ageMs = context.observedMs(history);
   let [jumps, jumpedMs] = [0, 0];
-  for (let at = snapshots.length - 1; at > 0; at--) {
+  for (let at = snapshots.length - 1; at >= 0; at--) {
     const { atMs, timeline } = snapshots[at]!;
     if (Math.min(ageMs + (jumps >= jumpsMax ? jumpedMs : 0), context.wallMs - atMs) > retentionMs) return at;
-    const stepMs = atMs - snapshots[at - 1]!.atMs;
+    const stepMs = atMs - (snapshots[at - 1]?.atMs ?? atMs);
     const stepMsMax = 1.25 * (timelines.get(timeline)?.info?.snapshotIntervalMs ?? Infinity) + 60_000;
     if (Math.abs(stepMs) <= stepMsMax) ageMs += stepMs;
     else [jumps, jumpedMs] = [jumps + Math.sign(stepMs), jumpedMs + stepMs];
   }
-  return 0;
+  return -1;
 }

@@ -30,6 +30,8 @@ export interface WriterContext extends MonitorContext {
   readonly epoch: Epoch;
   /** Never rejects. */
   readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
+  /** Runs before each upload. Rejects if nothing may be written to the target. */
+  readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
   readonly onStall: (error: Error) => void;
   /** Called when many entries are waiting to be read from the log. */
   readonly onBacklog: () => void;
@@ -340,7 +342,7 @@ export class TimelineWriter {
     signal: AbortSignal,
     after?: string,
   ): Promise<void> {
-    const { deps, onStall } = this.#context;
+    const { deps, onStall, prepareTarget } = this.#context;
     return upload({
       target: deps.target,
       clock: deps.clock,
@@ -348,6 +350,7 @@ export class TimelineWriter {
       content,
       totalBytes,
       after,
+      prepare: () => prepareTarget(!this.#timeline.hasMetadata),
       signal,
       onStall,
     });

@@ -22,8 +22,10 @@ export interface Upload {
   readonly name: string;
   readonly content: BackupContent;
   readonly totalBytes: number;
-  /** The preceding file, which must still exist. The directory may have been unmounted or removed. */
+  /** The preceding file, which must still exist. */
   readonly after?: string | undefined;
+  /** Runs first, within the timeout. */
+  readonly prepare?: () => Promise<void>;
   /** Aborts the upload. */
   readonly signal: AbortSignal;
   /** Called as soon as the timeout expires, because a call to a hung file system may never return. */
@@ -54,6 +56,7 @@ export async function upload(options: Upload): Promise<void> {
     }
   }
   try {
+    await options.prepare?.();
     if (after !== undefined && !(await target.has(after))) throw new FileGoneError(after);
     await target.create(name, watched(), totalBytes, AbortSignal.any([signal, stall.signal]));
   } catch (error) {

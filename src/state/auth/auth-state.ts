@@ -19,7 +19,7 @@ import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
 
 export const authBuckets = { auth: "auth", users: "authUsers", roles: "authRoles" } as const;
 
-const enabledKey = "authEnabled";
+export const authEnabledKey = "authEnabled";
 export const authRevisionKey = "authRevision";
 /** The auth revision of a new cluster. */
 export const firstAuthRevision = 1;
@@ -37,7 +37,7 @@ export class AuthState {
     users: ReadonlyMap<BinaryKey, Uint8Array>,
     roles: ReadonlyMap<BinaryKey, Uint8Array>,
   ): void {
-    this.#enabled = auth.get(enabledKey)?.[0] === 1;
+    this.#enabled = auth.get(authEnabledKey)?.[0] === 1;
     const revision = auth.get(authRevisionKey);
     this.#revision = revision === undefined ? firstAuthRevision : readRevision(revision);
     this.#users.clear();
@@ -86,7 +86,7 @@ export class AuthState {
 
   setEnabled(enabled: boolean): MetaChange {
     this.#enabled = enabled;
-    return { bucket: authBuckets.auth, key: enabledKey, value: Uint8Array.of(enabled ? 1 : 0) };
+    return { bucket: authBuckets.auth, key: authEnabledKey, value: Uint8Array.of(enabled ? 1 : 0) };
   }
 
   putUser(user: UserRow): MetaChange {

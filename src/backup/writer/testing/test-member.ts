@@ -15,7 +15,7 @@ import { EncryptedTarget } from "../../encrypted-target.ts";
 import type { BackupKeys } from "../../keys.ts";
 import type { BackupTarget } from "../../target.ts";
 import { BackupWriter } from "../backup-writer.ts";
-import type { BackedUpServer, BackupSettings } from "../dependencies.ts";
+import type { BackedUpServer, BackupDependencies, BackupSettings } from "../dependencies.ts";
 import { createBackupMetrics, registerProgress } from "../metrics.ts";
 import { RecoveryPointsFile } from "../recovery-points-file.ts";
 
@@ -41,6 +41,10 @@ export class TestMember {
   /** The peers that respond. */
   peers: readonly TestMember[] = [];
   isLeaderReady = true;
+  isAuthEnabled = false;
+  /** If set, the target is treated as a directory with this path. */
+  directory = "";
+  history: BackupDependencies["history"];
   /** The key file, which `startWriter` reads. */
   keys: BackupKeys | undefined;
   /** The content of the recovery points file, which survives restarts. */
@@ -78,6 +82,8 @@ export class TestMember {
     this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
       target: new EncryptedTarget(this.target, this.keys, true),
+      directory: this.directory,
+      ...(this.history && { history: this.history }),
       keyIds: this.keys?.ids ?? [],
       server: this.#server(),
       log: this.log,
@@ -176,7 +182,11 @@ export class TestMember {
       appliedTerm: this.#term as Term,
     });
     const isLeaderReady = () => this.isLeaderReady;
+    const isAuthEnabled = () => this.isAuthEnabled;
     return {
+      get isAuthEnabled() {
+        return isAuthEnabled();
+      },
       get isLeaderReady() {
         return isLeaderReady();
       },

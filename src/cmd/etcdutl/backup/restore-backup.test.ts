@@ -189,7 +189,13 @@ describe("a restore from a backup", () => {
     const dirs = { dataDir: join(dir, "automatic"), walDir: undefined };
     const initialCluster = new Map([["b", ["http://b:2380"]]]);
     const member = { ...dirs, name: "b", initialCluster, initialClusterToken: "token" };
-    const settings = { member, timeline: { memberName: "b" }, backupDelayMs: 0, action: "" };
+    const settings = {
+      member,
+      timeline: { memberName: "b" },
+      enablesAuth: false,
+      backupDelayMs: 0,
+      action: "",
+    };
     const restoring = restoreAutomatically(
       { ...settings, openTarget: async () => target, isNeeded: async () => true },
       {

@@ -1,0 +1,49 @@
+/**
+ * An encrypted backup holds a permit while its cluster has authentication disabled. An automatic restore starts no server without
+ * authentication unless it finds one, so deleting the files after `auth enable` does not open the data. See DESIGN.md.
+ */
+import { tryRead } from "./read-files.ts";
+import { type BackupTarget, createText, namesWith } from "./target.ts";
+
+const prefix = "authentication-off-";
+/** No other encrypted file starts with this text, so none can be renamed to a permit. */
+const text = "This backup may be restored without authentication.\n";
+
+async function isValid(target: BackupTarget, name: string): Promise<boolean> {
+  const read = async () => {
+    let found = "";
+    for await (const chunk of target.read(name)) {
+      found += new TextDecoder().decode(chunk);
+      if (found.length > text.length) break;
+    }
+    return found;
+  };
+  return (await tryRead(target, read)) === text;
+}
+
+/** `target` must decrypt, and reject plaintext. */
+export async function hasPermit(target: BackupTarget): Promise<boolean> {
+  for (const name of await namesWith(target, prefix)) if (await isValid(target, name)) return true;
+  return false;
+}
+
+/** Creates the permit for the current key, or replaces a corrupt one. */
+export async function grantPermit(target: BackupTarget, keyId: string): Promise<void> {
+  const name = prefix + keyId;
+  if (await target.has(name)) {
+    if (await isValid(target, name)) return;
+    await target.remove(name);
+  }
+  await createText(target, name, text);
+}
+
+/** Removes the permits of all keys. */
+export async function revokePermits(target: BackupTarget): Promise<void> {
+  let failure: unknown;
+  for (const name of await namesWith(target, prefix)) {
+    await target.remove(name).catch((error: unknown) => {
+      failure ??= error;
+    });
+  }
+  if (failure !== undefined) throw failure;
+}

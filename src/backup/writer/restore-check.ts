@@ -1,0 +1,55 @@
+/** Runs the plan of an automatic restore on a listing of the target. */
+import { messageOf } from "../../lib/caught.ts";
+import type { Catalog } from "../catalog.ts";
+import type { History } from "../histories.ts";
+import { planAutomaticRestore } from "../plan-restore.ts";
+import type { SnapshotFile } from "../read-files.ts";
+import type { BackupDependencies } from "./dependencies.ts";
+
+export type RestoreProblem = Readonly<Record<"error" | "action", string>>;
+
+/** What the writer had stored before the listing started. */
+interface Uploaded {
+  readonly tipId: string;
+  readonly snapshot: SnapshotFile;
+}
+
+/** Returns undefined if the restore would choose the writer's history. */
+export function findRestoreProblem(
+  { target, member }: BackupDependencies,
+  catalog: Catalog,
+  { tipId, snapshot }: Uploaded,
+): RestoreProblem | undefined {
+  const { timelines, histories, duplicates } = catalog;
+  const [tip, base] = [timelines.get(tipId), timelines.get(snapshot.timeline)];
+  if (tip === undefined || !base?.snapshots.some(({ name }) => name === snapshot.name)) {
+    return {
+      error:
+        base?.listError ?? `${tip ? snapshot.name : tipId} was uploaded, but the target does not list it`,
+      action: "check the target's permissions and its cache of listings, or use another --backup-to",
+    };
+  }
+  const own =
+    histories.find((history) => history.tip === tip) ??
+    duplicates.get(tip) ??
+    histories.find(({ lineage }) => lineage.some(({ timeline }) => timeline === tip));
+  try {
+    const { history } = planAutomaticRestore(catalog, target.location, member.tokenDigest);
+    if (history === own) return undefined;
+    const error = `the history of timeline ${history.tip.id} has replaced that of this cluster`;
+    return { error, action: actionFor(catalog, own) };
+  } catch (error) {
+    return { error: messageOf(error), action: actionFor(catalog, own) };
+  }
+}
+
+const namedTimelinesMax = 20;
+
+function actionFor({ timelines, duplicates }: Catalog, own: History | undefined): string {
+  const kept = new Set(own?.lineage.map(({ timeline }) => timeline));
+  const others = [...timelines.values()].filter((one) => !kept.has(one) && duplicates.get(one) !== own);
+  if (others.length === 0) return "if this outlasts the next upload, use a new --backup-to";
+  const ids = others.slice(0, namedTimelinesMax).map(({ id }) => id);
+  const more = others.length > ids.length ? ` and ${others.length - ids.length} more` : "";
+  return `give each cluster its own --backup-to, and move the directories of other histories out of the target: ${ids.join(" ")}${more}`;
+}
