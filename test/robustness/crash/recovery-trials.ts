@@ -84,7 +84,7 @@ export async function recoveryTrials(report: Report, options: Options): Promise<
     run: (check: Check) => Promise<void>,
   ) => {
     const dir = join(options.dir, title.replaceAll(/\W+/g, "-"));
-    const copies = await Copies.prepare({ ...options, ...more, dir });
+    const copies = await Copies.prepare({ binary: options.binary, ...more, dir });
     await run(async (name, check) => {
       await copies.reset();
       await report.check(`${title}: ${name}`, () => check(copies, copies.cluster.members[0]!), 90_000);
