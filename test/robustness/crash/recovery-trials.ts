@@ -264,8 +264,11 @@ async function continuesAfterLoss(copies: Copies, member: ClusterMember): Promis
   const lostRevision = await writeAndStop("lost");
   replace(member, "member/store", all);
   applyFaults(member, "short", "intact");
-  assert.equal(await tryStart(copies, member, settings), all);
+  await copies.cluster.startMember(member, "new", settings);
   await member.server!.logged(/any writes after revision 21 are lost/);
+  await member.server!.logged(/the backup has writes that .* lacks.*--backup-on-empty=ignore/);
+  await member.kill();
+  assert.equal(await tryStart(copies, member, { ...settings, "backup-on-empty": "ignore" }), all);
   const revision = await writeAndStop("later");
   assert.ok(revision > lostRevision);
 
