@@ -36,10 +36,13 @@ export const etcdWalIn = (member: string): string => join(member, "wal");
 /** Returns the path of etcd's database, which is also the path of the guard file. */
 export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
 
-/** Returns true if this `member` directory contains an etcd database. */
-export async function isEtcdMember(member: string): Promise<boolean> {
+/**
+ * Returns true if this `member` directory contains an etcd database. With `hasOwnData`, a file that is too small for one is the guard
+ * file, even if it is empty or zeroed.
+ */
+export async function isEtcdMember(member: string, hasOwnData = false): Promise<boolean> {
   const path = databaseIn(member);
-  return (await exists(path)) && !(await isGuardFile(path));
+  return (await exists(path)) && !(await isGuardFile(path, hasOwnData));
 }
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
@@ -52,9 +55,9 @@ export const isBeingAdopted = (member: string): Promise<boolean> => exists(impor
  * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
  * slightly corrupt guard file.
  */
-async function isGuardFile(path: string): Promise<boolean> {
+async function isGuardFile(path: string, isExpected: boolean): Promise<boolean> {
   const head = await readHead(path, guardBytesMax);
-  return head.length < guardBytesMax && head.subarray(0, 8).some((byte) => byte !== 0);
+  return head.length < guardBytesMax && (isExpected || head.subarray(0, 8).some((byte) => byte !== 0));
 }
 
 async function readHead(path: string, length: number): Promise<Uint8Array> {

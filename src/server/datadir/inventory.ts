@@ -81,7 +81,7 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     readBinding(paths),
     readState<BootstrapRecord>(nodeDisk, join(member, names.bootstrapRecord)),
     Promise.all(complete.map(describeDatabase)),
-    findEtcd(member),
+    findEtcd(member, complete.length > 0),
   ]);
   return {
     dataDir,
@@ -127,9 +127,9 @@ async function describeDatabase(dir: string): Promise<Database> {
   };
 }
 
-async function findEtcd(member: string): Promise<Inventory["etcd"]> {
+async function findEtcd(member: string, hasOwnData: boolean): Promise<Inventory["etcd"]> {
   if (await isBeingAdopted(member)) return "converting";
-  if (await isEtcdMember(member)) return "data";
+  if (await isEtcdMember(member, hasOwnData)) return "data";
   const hasWal = (await list(etcdWalIn(member))).some((name) => parseSegmentName(name) !== undefined);
   return hasWal && !(await exists(databaseIn(member))) ? "WAL only" : "none";
 }
