@@ -3,7 +3,7 @@
 import { HistoryGuard } from "../../backup/history-guard.ts";
 import { openTarget } from "../../backup/open-target.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import { backupOnEmptyOf } from "../../config/bootstrap.ts";
+import { backupOnEmptyOf, listsOneMember } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -50,7 +50,9 @@ export async function describeStart(
     return { action: step.action, reason: `${found.member} has no data${backup}` };
   } catch (error) {
     const recovery = isLostData(error) ? planRecovery(config) : "none";
-    return { action: recovery === "none" ? "refuse" : recovery, reason: (error as Error).message };
+    const hasSource = config.sharedLog !== "" || !listsOneMember(config);
+    const actions = { none: "refuse", heal: "heal", rejoin: hasSource ? "rejoin" : "wait" };
+    return { action: actions[recovery], reason: (error as Error).message };
   }
 }
 
