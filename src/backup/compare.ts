@@ -52,7 +52,7 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
   const related = relatedHistories(histories, [...own, ...sources], local.site, isChosen(record));
   if (afterBreak.length === 0 && isChosen(record)) return { staleness: undefined, own, related };
 
-  const uncompared = afterBreak.length === 0 ? record.uncompared : undefined;
+  const uncompared = afterBreak.length === 0 || isChosen(record) ? record.uncompared : undefined;
   const { index, revision } = uncompared ?? local;
   const hasWritten = uncompared !== undefined && local.revision > uncompared.idleRevision;
   const epochs = [checkpoint.epoch, ...histories.map(epochOf)];

@@ -42,6 +42,9 @@ export class HistoryGuard {
   readonly #target: BackupTarget;
   readonly #logger: Logger;
   readonly #member: string;
+  /** Whether this is the first start in a row without a comparison. */
+  #isFirstOffline = false;
+  #replayRecorded: Promise<void> | undefined;
 
   constructor(config: Config, target: BackupTarget, logger: Logger) {
     this.#config = config;
@@ -63,7 +66,9 @@ export class HistoryGuard {
     if (typeof result === "string") return { record, silence: result, staleness: record.staleness };
     // After a break, writes have revisions of their own, and are as acknowledged as those that they lack.
     const hasMovedOn =
-      record.epochId !== undefined && data.revision > (record.uncompared?.idleRevision ?? Infinity);
+      record.epochId !== undefined &&
+      !isChosen(record) &&
+      data.revision > (record.uncompared?.idleRevision ?? Infinity);
     return { record, found: result, staleness: hasMovedOn ? undefined : result.staleness };
   }
 
@@ -90,8 +95,9 @@ export class HistoryGuard {
     } else if (found === undefined) {
       this.#logger.warn("starting without a comparison with the backup", { target, error: silence });
       const { index, revision, appliedRevision: idleRevision } = data;
-      if (!record.uncompared && !isChosen(record))
-        await save({ uncompared: { index, revision, idleRevision } });
+      this.#isFirstOffline = !record.uncompared;
+      if (this.#isFirstOffline)
+        await save({ uncompared: { index, revision, idleRevision, isChosen: isChosen(record) } });
       return {};
     } else if (record.staleness) await save({ staleness: undefined });
     const issuedRevision = Math.max(0, ...(found?.related ?? []).map(revisionOf));
@@ -99,6 +105,24 @@ export class HistoryGuard {
       record.epochId !== undefined && issuedRevision > 0 && !isFarAbove(data.revision, issuedRevision);
     const onBreak: BackupCheck["onBreak"] = (made) => recordBreak(this.#member, made, true);
     return { issuedRevision, onBreak, mustBreak: staleness !== undefined || mayRepeat };
+  }
+
+  /** Call it before the server starts. The writes that it replays from its WAL must not count as accepted offline. */
+  recordReplay(server: Pick<EtcdServer, "caughtUp" | "store">): void {
+    if (!this.#isFirstOffline) return;
+    const save = async (idleRevision: number) => {
+      const { uncompared, ...record } = await readHistoryRecord(this.#member);
+      if (!uncompared || (uncompared.idleRevision === idleRevision && uncompared.revision <= idleRevision))
+        return;
+      const revision = Math.min(uncompared.revision, idleRevision);
+      await writeHistoryRecord(this.#member, {
+        ...record,
+        uncompared: { ...uncompared, revision, idleRevision },
+      });
+    };
+    void server.caughtUp.then(() => {
+      this.#replayRecorded = save(server.store.revision).catch(() => {});
+    });
   }
 
   /**
@@ -109,6 +133,7 @@ export class HistoryGuard {
     { cluster, store }: Pick<EtcdServer, "cluster" | "store">,
     restart: (error: Error) => void,
   ): Promise<boolean> {
+    await this.#replayRecorded;
     const record = await readHistoryRecord(this.#member);
     const { epochId, uncompared } = record;
     if (epochId === undefined && uncompared === undefined) return false;
@@ -131,7 +156,7 @@ export class HistoryGuard {
     }
     if (epochId !== undefined) {
       const replaces = related
-        .filter((history) => isChosen(record) || revisionOf(history) < revision)
+        .filter((history) => (isChosen(record) && !staleness) || revisionOf(history) < revision)
         .map(endOf);
       const { target } = await this.#readCheckpoint();
       const checkpoint = encodeCheckpoint({ target, epoch: { id: epochId, replaces } });
@@ -142,7 +167,8 @@ export class HistoryGuard {
   }
 
   /** Call it when the backup is known to continue this member's data. */
-  clear(): Promise<void> {
+  async clear(): Promise<void> {
+    await this.#replayRecorded;
     return writeHistoryRecord(this.#member, {});
   }
 

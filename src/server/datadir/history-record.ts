@@ -34,6 +34,8 @@ interface Uncompared {
   readonly revision: number;
   /** The revision that the member has for as long as it accepts no write. */
   readonly idleRevision: number;
+  /** Set if the data was chosen (`isChosen`). Only a history of its own epoch can then prove it stale. */
+  readonly isChosen?: boolean;
 }
 
 export const newEpochId = (): string => randomU64().toString(16);
@@ -74,7 +76,7 @@ export async function recordBreak(
 
 /** Whether the data is meant to replace whatever the backup has, as after a restore by an operator. */
 export const isChosen = ({ epochId, uncompared }: HistoryRecord): boolean =>
-  epochId !== undefined && uncompared === undefined;
+  epochId !== undefined && (uncompared === undefined || uncompared.isChosen === true);
 
 /** What a restore must preserve of the data that it replaces. */
 export interface ReplacedData {
