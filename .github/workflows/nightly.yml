@@ -76,6 +76,9 @@ jobs:
           - suite: sim --witness --auto --minutes 10
           - suite: sim --bugs
           - suite: soak
+          - suite: start-up --only state --sample 25
+          - suite: start-up --only sequence
+          - suite: start-up --bugs
           - suite: tla
           - suite: tooling
             micromamba: true

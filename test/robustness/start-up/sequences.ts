@@ -1,0 +1,194 @@
+/** Runs documented recoveries one after another, with writes in between. A lost disk must then restore the last served state. */
+import assert from "node:assert/strict";
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Random } from "../../framework/random.ts";
+import { until } from "../../framework/report.ts";
+import { forced, Operator } from "./operator.ts";
+import { copy, filesIn, remove, type Site, Violation } from "./site.ts";
+import { faults } from "./states.ts";
+
+interface Context {
+  readonly site: Site;
+  readonly operator: Operator;
+  readonly random: Random;
+  /** Copies of the first member's disk, one from before each step. All lack writes. */
+  readonly images: { readonly dir: string; readonly keys: readonly string[]; readonly revision: number }[];
+}
+
+/** Each begins with all members stopped and a complete backup. The members that it leaves stopped are then started. */
+const steps = {
+  force,
+  async "forgotten-force"(context: Context) {
+    const { site } = context;
+    await force(context);
+    site.first.settings = forced;
+    await rebuilt(site);
+    if (site.peers.length > 0) await site.first.process!.stop();
+    await site.write(3, site.members.at(-1));
+    await site.kill();
+  },
+  async "old-image"(context: Context) {
+    rollBack(context);
+    await recover(context);
+  },
+  async "forced-old-image"(context: Context) {
+    rollBack(context);
+    await force(context);
+  },
+  async "lost-tail"(context: Context) {
+    loseTail(context);
+    await recover(context);
+  },
+  async corrupt(context: Context) {
+    const { site } = context;
+    for (const file of filesIn(site.first.path()))
+      if (/member\/store(\.2)?\/store\.db/.test(file)) faults.zeroed(file);
+    site.first.notePrecious();
+    if (site.shape.size === 1 && site.shape.backup !== "restore") await recover(context);
+  },
+  async "snapshot-restore"({ site, operator }: Context) {
+    await site.serve();
+    await site.saveSnapshot();
+    const { keys } = site;
+    await site.write();
+    await site.uploaded();
+    await site.kill();
+    for (const member of site.members) operator.moveAside(member);
+    assert.equal(await operator.restoreSnapshot(`--initial-cluster=n1=${site.first.peerUrl}`), undefined);
+    site.keys = keys;
+  },
+  async "point-in-time"({ site, operator, random, images }: Context) {
+    const [{ keys, revision }, { configFile, peerUrl }] = [random.pick(images), site.first];
+    for (const member of site.members) operator.moveAside(member);
+    const flags = [
+      `--config-file=${configFile}`,
+      `--to-revision=${revision}`,
+      `--initial-cluster=n1=${peerUrl}`,
+    ];
+    assert.equal(await operator.utl("restore", ...flags), undefined);
+    site.keys = keys;
+  },
+  async "lost-disk"({ site, operator }: Context) {
+    for (const { dataDir } of site.members) remove(dataDir);
+    for (const peer of site.peers) peer.start();
+    await operator.interruptStart();
+  },
+  offline: ({ site }: Context) => whileOffline(site, () => site.serve().then(() => site.write())),
+  "offline-force": (context: Context) =>
+    whileOffline(context.site, () => force(context).then(() => context.site.write())),
+  async "offline-lost-tail"(context: Context) {
+    loseTail(context);
+    await whileOffline(context.site, () => recover(context).then(() => context.site.write()));
+  },
+  async "offline-old-image"(context: Context) {
+    rollBack(context);
+    await catchUpLate(context);
+  },
+  /** After a power failure, the last writes are only in the WAL. */
+  async "offline-unapplied-image"(context: Context) {
+    const { site, images } = context;
+    const log = join(site.dir, "wal");
+    copy(site.first.path("log"), log);
+    await site.serve();
+    await site.write();
+    await site.uploaded();
+    await site.kill();
+    copy(images.at(-1)!.dir, site.first.dataDir);
+    copy(log, site.first.path("log"));
+    await catchUpLate(context);
+  },
+  /** A spare card is prepared with a restore, and copied before its first start. */
+  async "offline-restored-image"(context: Context): Promise<void> {
+    const { site } = context;
+    const image = join(site.dir, "spare");
+    await steps["point-in-time"](context);
+    copy(site.first.dataDir, image);
+    await rebuilt(site);
+    await site.write();
+    await site.uploaded();
+    await site.kill();
+    copy(image, site.first.dataDir);
+    await catchUpLate(context);
+  },
+};
+export type Step = keyof typeof steps;
+export const stepNames = Object.keys(steps) as Step[];
+
+async function force({ site, operator }: Context): Promise<void> {
+  for (const { dataDir } of site.peers) remove(dataDir);
+  remove(site.first.path("forced"));
+  site.first.notePrecious();
+  await operator.force();
+  site.checkKeys(await operator.recover());
+}
+
+async function recover({ site, operator }: Context): Promise<void> {
+  site.first.notePrecious();
+  for (const member of site.members) member.start();
+  site.checkKeys(await operator.recover());
+}
+
+const rollBack = ({ site, random, images }: Context): void =>
+  copy(random.pick(images).dir, site.first.dataDir);
+const loseTail = ({ site, images }: Context): void =>
+  copy(join(images.at(-1)!.dir, "member/log"), site.first.path("log"));
+
+/** A single member cannot know that it is stale until the target returns. */
+async function catchUpLate({ site }: Context): Promise<void> {
+  await whileOffline(site, async () => {
+    for (const member of site.members) member.start();
+    assert.notEqual(typeof (await site.first.outcome()), "string", "an offline member must start");
+  });
+  await until(
+    "the member catches up",
+    async () => (await site.first.keys()).join() === site.keys.join(),
+  ).catch(({ message }: Error) => {
+    throw new Violation("nothing stale is served", message);
+  });
+}
+
+async function whileOffline(site: Site, body: () => Promise<void>): Promise<void> {
+  renameSync(site.backup, `${site.backup}.away`);
+  writeFileSync(site.backup, "");
+  await body();
+  remove(site.backup);
+  renameSync(`${site.backup}.away`, site.backup);
+}
+
+async function rebuilt(site: Site): Promise<void> {
+  await site.serve();
+  await until("all members vote", async () => {
+    const { members = [] } = await site.first.call("cluster/member/list", {});
+    return members.filter((member) => !("isLearner" in member)).length === site.shape.size;
+  });
+}
+
+export async function runSequence(site: Site, names: readonly Step[], random: Random): Promise<string> {
+  const context: Context = { site, random, operator: new Operator(site, random), images: [] };
+  await site.serve();
+  for (const [at, name] of [...names, "lost-disk" as const].entries()) {
+    try {
+      await site.write();
+      await site.uploaded();
+      // The image of a paused member is what a power failure would leave.
+      const dir = join(site.dir, `image-${at}`);
+      site.first.process!.signal("SIGSTOP");
+      await until("the disk is copied", () => copy(site.first.dataDir, dir) === undefined);
+      site.first.process!.signal("SIGCONT");
+      context.images.push({ dir, keys: site.keys, revision: site.issued });
+      await site.write();
+      await site.uploaded();
+      // Offline, only the database has the writes of a lost tail.
+      await (name === "offline-lost-tail" || random.chance(0.5) ? site.stop() : site.kill());
+      await steps[name](context);
+      await rebuilt(site);
+      await site.first.checkPrecious();
+      await site.write(1);
+    } catch (error) {
+      (error as Error).message += `\nin step ${at + 1}, ${name}`;
+      throw error;
+    }
+  }
+  return "";
+}

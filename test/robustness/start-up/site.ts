@@ -1,0 +1,342 @@
+/** A cluster with its disks and its backup, and what its clients have observed. */
+import { createHash } from "node:crypto";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { parseName } from "../../../src/backup/names.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+
+export type Rule =
+  | "nothing is deleted"
+  | "nothing stale is served"
+  | "no revision repeats"
+  | "every refusal has a remedy";
+
+export class Violation extends Error {
+  readonly rule: Rule;
+
+  constructor(rule: Rule, detail: string) {
+    super(`"${rule}" is violated: ${detail}`);
+    this.rule = rule;
+  }
+}
+
+export interface Shape {
+  /** Two members have a witness. */
+  readonly size: 1 | 2 | 3;
+  readonly state: "new" | "auto";
+  /** The value of `backup-on-empty`, if there is a backup. */
+  readonly backup: "none" | "default" | "restore";
+}
+
+const refusal =
+  /^.*(member halted by|waiting to restore.*utl restore|cannot use its data[\s\S]*no member has usable data).*/m;
+
+type Settings = Record<string, string | number | boolean>;
+
+interface Reply {
+  readonly header: { readonly revision: string };
+  readonly kvs?: readonly { readonly key: string }[];
+  readonly members?: readonly { readonly ID: string; readonly peerURLs: readonly string[] }[];
+}
+
+export const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
+export const entriesIn = (dir: string): string[] =>
+  existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: "utf8" }).sort() : [];
+export const filesIn = (path: string): string[] =>
+  statSync(path, { throwIfNoEntry: false })?.isFile()
+    ? [path]
+    : entriesIn(path)
+        .map((name) => join(path, name))
+        .filter((file) => statSync(file).isFile());
+const digestOf = (file: string): string => createHash("sha256").update(readFileSync(file)).digest("hex");
+
+export function copy(from: string, to: string): void {
+  remove(to);
+  cpSync(from, to, { recursive: true });
+}
+
+export class Member {
+  readonly name: string;
+  readonly dataDir: string;
+  readonly configFile: string;
+  readonly url: string;
+  readonly peerUrl: string;
+  /** Override the site's settings. */
+  settings: Settings = {};
+  process: ServerProcess | undefined;
+  readonly #site: Site;
+  readonly #ports: { clientPort: number; peerPort: number };
+  #logOffset = 0;
+  /** Paths by the digest of their contents. */
+  #precious = new Map<string, string>();
+
+  constructor(site: Site, name: string, clientPort: number, peerPort: number) {
+    this.name = name;
+    this.dataDir = join(site.disks, name);
+    this.configFile = join(site.dir, `${name}.yml`);
+    this.url = `http://127.0.0.1:${clientPort}`;
+    this.peerUrl = `http://127.0.0.1:${peerPort}`;
+    this.#site = site;
+    this.#ports = { clientPort, peerPort };
+  }
+
+  path(name = ""): string {
+    return join(this.dataDir, "member", name);
+  }
+
+  configure(once: Settings = {}): void {
+    const settings = {
+      name: this.name,
+      "data-dir": this.dataDir,
+      "listen-client-urls": this.url,
+      "advertise-client-urls": this.url,
+      "listen-peer-urls": this.peerUrl,
+      "initial-advertise-peer-urls": this.peerUrl,
+      ...this.#site.settingsOf(this),
+      ...this.settings,
+      ...once,
+    };
+    writeFileSync(
+      this.configFile,
+      Object.entries(settings)
+        .map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`)
+        .join(""),
+    );
+  }
+
+  start(once: Settings = {}, binary = this.#site.binary): void {
+    this.configure(once);
+    this.#logOffset = this.process?.log().length ?? 0;
+    this.process = new ServerProcess({
+      binary,
+      dir: join(this.#site.dir, this.name),
+      configFile: this.configFile,
+      ...this.#ports,
+    });
+  }
+
+  get isRunning(): boolean {
+    return this.process !== undefined && this.process.exit === undefined;
+  }
+
+  /** The lines since the last start. */
+  log(): string[] {
+    return (this.process?.log() ?? "").slice(this.#logOffset).trimEnd().split("\n");
+  }
+
+  async call(method: string, request: object): Promise<Reply> {
+    const response = await fetch(`${this.url}/v3/${method}`, {
+      method: "POST",
+      body: JSON.stringify(request),
+      headers: { connection: "close" },
+      signal: AbortSignal.timeout(3_000),
+    });
+    if (!response.ok) throw new Error(await response.text());
+    return (await response.json()) as Reply;
+  }
+
+  async keys(): Promise<string[]> {
+    const { kvs = [] } = await this.call("kv/range", { key: "AA==", range_end: "AA==" });
+    return kvs.map(({ key }) => atob(key));
+  }
+
+  /** Resolves with the keys of the first successful read, or with the message with which the member exits, halts or waits. */
+  async outcome(): Promise<string[] | string> {
+    let result: string[] | string | undefined;
+    await until(
+      `${this.name} serves or refuses`,
+      async () => {
+        result = this.isRunning
+          ? (refusal.exec(this.log().join("\n"))?.[0] ?? (await this.keys()))
+          : this.log().at(-1);
+        return true;
+      },
+      60_000,
+    ).catch(({ message }: Error) => {
+      throw new Violation("every refusal has a remedy", message);
+    });
+    return result!;
+  }
+
+  /** Notes the files that an operator or an earlier recovery has set aside. The member must be stopped. */
+  notePrecious(): void {
+    if (existsSync(this.path()))
+      writeFileSync(this.path("notes.old"), `written after revision ${this.#site.issued}`);
+    this.#precious = new Map(this.#setAside().map((file) => [digestOf(file), file]));
+  }
+
+  #setAside(): string[] {
+    return filesIn(this.#site.disks).filter(
+      (file) => file.startsWith(this.dataDir) && /\.old|lost-|corrupt-/.test(file.slice(this.dataDir.length)),
+    );
+  }
+
+  /** They may have moved. */
+  async checkPrecious(): Promise<void> {
+    const digests = await retryUntilSuccess(
+      "no file moves",
+      async () => new Set(this.#setAside().map(digestOf)),
+    );
+    for (const [digest, file] of this.#precious)
+      if (!digests.has(digest)) throw new Violation("nothing is deleted", `${file} is gone`);
+    this.#precious.clear();
+  }
+}
+
+export class Site {
+  readonly binary: string;
+  readonly dir: string;
+  readonly shape: Shape;
+  /** Holds all data directories and the backup. */
+  readonly disks: string;
+  readonly backup: string;
+  readonly snapshot: string;
+  readonly members: Member[] = [];
+  witness: Member | undefined;
+  /** The keys that clients expect, and the highest revision that they have seen. */
+  keys: readonly string[] = [];
+  issued = 0;
+  #keyCount = 0;
+
+  private constructor(binary: string, dir: string, shape: Shape) {
+    this.binary = binary;
+    this.dir = dir;
+    this.shape = shape;
+    this.disks = join(dir, "disks");
+    this.backup = join(this.disks, "backup");
+    this.snapshot = join(dir, "snapshot.db");
+  }
+
+  static async create(binary: string, dir: string, shape: Shape): Promise<Site> {
+    const site = new Site(binary, dir, shape);
+    const create = async (name: string) => new Member(site, name, await freePort(), await freePort());
+    for (let at = 1; at <= shape.size; at++) site.members.push(await create(`n${at}`));
+    if (shape.size === 2) site.witness = await create("hub");
+    site.reset();
+    return site;
+  }
+
+  /** Returns to empty disks. The members must be stopped. */
+  reset(): void {
+    remove(this.disks);
+    mkdirSync(this.backup, { recursive: true });
+    [this.keys, this.issued, this.#keyCount, this.first.settings] = [[], 0, 0, {}];
+    this.first.notePrecious();
+  }
+
+  /** The member that faults apply to. */
+  get first(): Member {
+    return this.members[0]!;
+  }
+
+  get peers(): Member[] {
+    return this.members.slice(1);
+  }
+
+  get all(): Member[] {
+    return [...this.members, ...(this.witness ? [this.witness] : [])];
+  }
+
+  settingsOf(member: Member): Settings {
+    const { state, backup } = this.shape;
+    if (member === this.witness) return { "initial-cluster": `hub=${member.peerUrl}` };
+    return {
+      "initial-cluster": this.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(),
+      "initial-cluster-state": state,
+      "heartbeat-interval": 50,
+      "election-timeout": 500,
+      ...(this.witness && { witness: `${this.witness.url}/witness` }),
+      ...(backup !== "none" && { "backup-to": this.backup, "backup-delay": "200ms" }),
+      ...(backup === "restore" && { "backup-on-empty": backup }),
+    };
+  }
+
+  /** Starts the members that are not running, and requires all to serve the expected keys without an operator. */
+  async serve(members = this.all): Promise<void> {
+    for (const member of members) if (!member.isRunning) member.start();
+    await Promise.all(
+      members
+        .filter((member) => member !== this.witness)
+        .map(async (member) => {
+          const outcome = await member.outcome();
+          if (typeof outcome === "string") throw new Error(`${member.name} needs an operator: ${outcome}`);
+          this.checkKeys(outcome);
+        }),
+    );
+  }
+
+  checkKeys(served: readonly string[]): void {
+    if (served.join() !== this.keys.join())
+      throw new Violation("nothing stale is served", `got [${served}], expected [${this.keys}]`);
+  }
+
+  async write(count = 3, member = this.first): Promise<void> {
+    for (let done = 0; done < count; done++) {
+      const key = `k${String(++this.#keyCount).padStart(3, "0")}`;
+      const { header } = await retryUntilSuccess("a put succeeds", () =>
+        member.call("kv/put", { key: btoa(key), value: btoa(key) }),
+      );
+      if (Number(header.revision) <= this.issued)
+        throw new Violation("no revision repeats", `revision ${header.revision} follows ${this.issued}`);
+      this.issued = Number(header.revision);
+      this.keys = [...this.keys, key];
+    }
+  }
+
+  async uploaded(): Promise<void> {
+    if (this.shape.backup === "none") return;
+    const isLatest = (name: string) => {
+      const file = parseName(name);
+      return file !== undefined && file.kind !== "metadata" && file.revision >= this.issued;
+    };
+    await eventually(`the backup has revision ${this.issued}`, () => entriesIn(this.backup).some(isLatest), {
+      intervalMs: 100,
+      timeoutMs: 90_000,
+    });
+  }
+
+  async saveSnapshot(): Promise<void> {
+    await mustExec(this.binary, [
+      "ctl",
+      "--endpoints",
+      this.first.url,
+      "--dial-timeout=30s",
+      "snapshot",
+      "save",
+      this.snapshot,
+    ]);
+  }
+
+  async kill(): Promise<void> {
+    await Promise.all(this.all.map(({ process }) => process?.kill()));
+  }
+
+  /** Stops the first member cleanly, so that its database has every write, and kills the others. */
+  async stop(): Promise<void> {
+    await this.first.process?.stop();
+    await this.kill();
+  }
+
+  describe(error: unknown): string {
+    const tails = this.members.flatMap((member) =>
+      member
+        .log()
+        .filter((line) => !line.includes('"level":"info"'))
+        .slice(-3)
+        .map((line) => `${member.name}: ${line}`),
+    );
+    return [String(error), `logs: ${this.dir}`, ...tails].join("\n");
+  }
+}
