@@ -273,7 +273,10 @@ async function identityFromFlags(options: RaftBootstrapOptions): Promise<Identit
     );
   }
   if (await wasBootstrapped(join, local.id, options.bootstrapTimeoutMs)) {
-    throw new BootstrapError(`member ${formatId(local.id)} has already been bootstrapped`);
+    throw new BootstrapError(
+      `member ${formatId(local.id)} has already been bootstrapped, but ${options.stores.displayName} has no data: mount its disk, ` +
+        "or replace this member (`member remove`, `member add`, and --initial-cluster-state existing)",
+    );
   }
   const clusterId = computeClusterId(
     sha1,
