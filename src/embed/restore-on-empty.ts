@@ -96,7 +96,10 @@ export class MemberRestorer implements Restorer {
   }
 
   async hasData(): Promise<boolean> {
-    const { storeId, member } = await takeInventory(this.#dirs);
+    // The restore may move the files while they are read. It reports lasting errors itself.
+    const found = await takeInventory(this.#dirs).catch(() => undefined);
+    if (found === undefined) return false;
+    const { storeId, member } = found;
     if (storeId === undefined || storeId === (await this.#before)?.storeId) return false;
     // A restore holds the lock briefly after it has created the directory.
     const lock = await lockDir(member).catch(() => undefined);
