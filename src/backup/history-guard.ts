@@ -103,7 +103,8 @@ export class HistoryGuard {
     const issuedRevision = Math.max(0, ...(found?.related ?? []).map(revisionOf));
     const mayRepeat =
       record.epochId !== undefined && issuedRevision > 0 && !isFarAbove(data.revision, issuedRevision);
-    const onBreak: BackupCheck["onBreak"] = (made) => recordBreak(this.#member, made, true);
+    const needsEpoch = staleness !== undefined || !isChosen(record);
+    const onBreak: BackupCheck["onBreak"] = (made) => recordBreak(this.#member, made, needsEpoch);
     return { issuedRevision, onBreak, mustBreak: staleness !== undefined || mayRepeat };
   }
 

@@ -65,11 +65,12 @@ export async function recordBreak(
 ): Promise<void> {
   const record = await readHistoryRecord(member);
   const { uncompared = { index, revision, idleRevision: revision }, staleness } = record;
-  if (isCompared || isChosen(record)) return writeHistoryRecord(member, { epochId: newEpochId() });
+  if (isCompared) return writeHistoryRecord(member, { epochId: newEpochId() });
   const idleRevision = revision > uncompared.idleRevision ? uncompared.idleRevision : raisedTo;
   await writeHistoryRecord(member, {
-    epochId: newEpochId(),
-    uncompared: { ...uncompared, idleRevision },
+    // By this ID, a copy of chosen data recognizes the history that another copy has written.
+    epochId: isChosen(record) ? record.epochId : newEpochId(),
+    uncompared: { ...uncompared, idleRevision, isChosen: isChosen(record) },
     staleness,
   });
 }
