@@ -24,7 +24,7 @@ import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
-import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
+import { type Inventory, takeInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
@@ -104,7 +104,8 @@ async function openLocked(
   const isForced = step.action === "open" && step.isForced;
   let started: DiskSpaceMonitor | undefined;
   try {
-    if (!isForced) await noteUnforcedStart(paths, config, logger);
+    // The setting applies only to the data that it first finds.
+    if (config.forceNewCluster && step.action === "create") await recordForcedStart(memberDir, "forced");
     await writeGuardFileOrWarn(memberDir, logger);
     if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
     await nodeDisk.makeDir(paths.stores);
@@ -224,6 +225,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     lock.release();
   };
   try {
+    await reviewForcedMarker(member, config, logger);
     for (;;) {
       const found = await takeInventory(dirs);
       const step = planStart(found, config);
@@ -253,15 +255,14 @@ export async function recordForcedStart(member: string, state: "forcing" | "forc
   await nodeDisk.syncDir(member);
 }
 
-/** `--force-new-cluster` applies only to the data that it first finds, and can act again after a start without it. */
-async function noteUnforcedStart(
-  found: Inventory,
+/** `--force-new-cluster` can act again after a start without it, even a refused one, whose message may advise the setting. */
+async function reviewForcedMarker(
+  member: string,
   { forceNewCluster }: Config,
   logger: Logger,
 ): Promise<void> {
-  const marker = join(found.member, names.forced);
-  if (!hasEntry(found, names.forced))
-    return forceNewCluster ? recordForcedStart(found.member, "forced") : undefined;
+  const marker = join(member, names.forced);
+  if (!(await exists(marker))) return;
   if (!forceNewCluster) return rm(marker);
   logger.at("datadir").warn("ignoring --force-new-cluster, which was already set at the previous start", {
     action: `remove the setting; to force a new cluster again, delete ${marker} and restart`,
