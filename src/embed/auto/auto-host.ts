@@ -51,6 +51,7 @@ export async function startAuto<T>(
   const createNonce = () => randomBytes(16).toString("hex");
   const host: AutoHost<DataDir, T> = {
     flags: {
+      dataDir: resolve(config.dataDir),
       name: config.name,
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
       // Use the flag's literal value, so that a member with data does not wait for DNS.

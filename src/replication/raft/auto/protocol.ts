@@ -15,6 +15,8 @@ export type UrlsByName = ReadonlyMap<string, readonly string[]>;
 
 /** The flags that identify this member and its cluster. */
 export interface AutoFlags {
+  /** Only for messages. */
+  readonly dataDir?: string;
   readonly name: string;
   /** `--initial-advertise-peer-urls`. */
   readonly peerUrls: readonly string[];

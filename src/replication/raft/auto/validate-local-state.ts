@@ -170,7 +170,12 @@ export async function validateLocalState(local: LocalState, options: ValidateOpt
       await record.update({ hasYielded });
     }
     await options.publish(claimOf(local, flags, hasYielded));
-    const fields = { "member-id": formatId(local.localId), reason: verdict.reason, ...verdict.fields };
+    const fields = {
+      "member-id": formatId(local.localId),
+      "data-dir": flags.dataDir,
+      reason: verdict.reason,
+      ...verdict.fields,
+    };
     await pacer.wait("waiting to rejoin the cluster", fields);
   }
   throw new ShutdownRequestedError();
@@ -435,13 +440,15 @@ export class SplitBrainMonitor {
       const rival = joinedPeers(peers).find(
         ({ status }) => status.hasLeader && isSeparate(local, flags, status),
       );
-      this.#observe(rival && server.hasLeader ? describeRival(rival) : undefined);
+      // Without a leader, this member may have started before its peers had one, and would otherwise wait in silence.
+      const isLasting = server.hasLeader || rival?.status.clusterId !== cluster.id;
+      this.#observe(rival && isLasting ? describeRival(rival) : undefined);
     }
     this.#schedule();
   }
 
   #observe(rival: string | undefined): void {
-    const { logger } = this.#options;
+    const { logger, flags } = this.#options;
     const agrees = (rival === undefined) === (this.#splitBrain === undefined);
     this.#contradictions = agrees ? 0 : this.#contradictions + 1;
     if (this.#contradictions < confirmations) return;
@@ -453,6 +460,7 @@ export class SplitBrainMonitor {
     }
     logger.error("split brain: another member is serving a separate cluster", {
       reason: rival,
+      "data-dir": flags.dataDir,
       action:
         "choose the data to keep, stop the members of the other cluster, remove their data directories and start them again",
     });
