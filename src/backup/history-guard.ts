@@ -15,6 +15,7 @@ import { isFarAbove } from "../replication/raft/break-history.ts";
 import {
   type HistoryRecord,
   isChosen,
+  newEpochId,
   readHistoryRecord,
   recordBreak,
   StaleDataError,
@@ -45,6 +46,8 @@ export class HistoryGuard {
   /** Whether this is the first start in a row without a comparison. */
   #isFirstOffline = false;
   #replayRecorded: Promise<void> | undefined;
+  /** Once set, the record belongs to the next start. */
+  #restart: StaleDataError | undefined;
 
   constructor(config: Config, target: BackupTarget, logger: Logger) {
     this.#config = config;
@@ -56,6 +59,7 @@ export class HistoryGuard {
   /** Changes nothing. `found` is undefined, and `silence` the reason, if the target gives no usable response in time. */
   async inspect(data: Position) {
     const record = await readHistoryRecord(this.#member);
+    if (record.forkedBelow !== undefined) return { record };
     const timeoutMs = data.isForced || record.staleness ? recoveryOfflineAfterMs : offlineAfterMs;
     const done = new AbortController();
     const { signal } = done;
@@ -78,6 +82,14 @@ export class HistoryGuard {
    */
   async beforeStart(data: VoterData): Promise<BackupCheck> {
     const { record, found, silence, staleness } = await this.inspect(data);
+    const { forkedBelow } = record;
+    // This break starts no epoch, because the history that it would replace, and so expire, may be the better one.
+    if (forkedBelow !== undefined)
+      return {
+        issuedRevision: forkedBelow,
+        onBreak: undefined,
+        mustBreak: !isFarAbove(data.revision, forkedBelow),
+      };
     const target = this.#target.location;
     // A member with a full disk must still start.
     const save = (changes: HistoryRecord) =>
@@ -101,11 +113,13 @@ export class HistoryGuard {
       return {};
     } else if (record.staleness) await save({ staleness: undefined });
     const issuedRevision = Math.max(0, ...(found?.related ?? []).map(revisionOf));
-    const mayRepeat =
-      record.epochId !== undefined && issuedRevision > 0 && !isFarAbove(data.revision, issuedRevision);
+    const isAbove = issuedRevision > 0 && isFarAbove(data.revision, issuedRevision);
+    const mustBreak =
+      !isAbove && (staleness !== undefined || (record.epochId !== undefined && issuedRevision > 0));
+    if (staleness && isAbove) await writeHistoryRecord(this.#member, { epochId: newEpochId() });
     const needsEpoch = staleness !== undefined || !isChosen(record);
     const onBreak: BackupCheck["onBreak"] = (made) => recordBreak(this.#member, made, needsEpoch);
-    return { issuedRevision, onBreak, mustBreak: staleness !== undefined || mayRepeat };
+    return { issuedRevision, onBreak, mustBreak };
   }
 
   /** Call it before the server starts. The writes that it replays from its WAL must not count as accepted offline. */
@@ -128,32 +142,39 @@ export class HistoryGuard {
 
   /**
    * Runs before the leader starts a timeline. Resolves with true if it has replaced the checkpoint.
-   * @throws StaleDataError after a call of `restart`, if the member can still catch up; otherwise the target's error.
+   * @throws StaleDataError after a call of `restart`, if the member must catch up or raise its revision; otherwise the target's error.
    */
   async beforeUpload(
     { cluster, store }: Pick<EtcdServer, "cluster" | "store">,
     restart: (error: Error) => void,
   ): Promise<boolean> {
+    if (this.#restart) throw this.#restart;
     await this.#replayRecorded;
     const record = await readHistoryRecord(this.#member);
     const { epochId, uncompared } = record;
+    if (record.forkedBelow !== undefined) await this.clear();
     if (epochId === undefined && uncompared === undefined) return false;
     const { appliedIndex: index, revision } = store.position;
     const memberNames = cluster.members().map(({ name }) => name);
     const found = await this.#compare({ index, revision, memberNames, clusterId: cluster.id }, record);
     const { staleness, related = [] } = typeof found === "string" ? {} : found;
-    if (staleness && cluster.voters().length === 1 && store.revision === uncompared?.idleRevision) {
-      await writeHistoryRecord(this.#member, { ...record, staleness });
-      const error = new StaleDataError(this.#member, staleness);
-      restart(error);
-      throw error;
-    }
     if (staleness) {
+      const restartWith = async (next: HistoryRecord) => {
+        await writeHistoryRecord(this.#member, next);
+        this.#restart = new StaleDataError(this.#member, staleness);
+        restart(this.#restart);
+        throw this.#restart;
+      };
+      const isSoleVoter = cluster.voters().length === 1;
+      if (isSoleVoter && store.revision === uncompared?.idleRevision)
+        await restartWith({ ...record, staleness });
       this.#logger.error("this member has accepted writes although the backup has others; both are kept", {
         target: this.#target.location,
         reason: staleness.reason,
         action: "read the other writes with `etclite utl restore --timeline` into another directory",
       });
+      const forkedBelow = Math.max(...related.map(revisionOf));
+      if (isSoleVoter && !isFarAbove(revision, forkedBelow)) await restartWith({ forkedBelow });
     }
     if (epochId !== undefined) {
       const replaces = related

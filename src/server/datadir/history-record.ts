@@ -27,6 +27,8 @@ export interface HistoryRecord {
   readonly uncompared?: Uncompared | undefined;
   /** The result of the last comparison. It still applies while the target does not respond. */
   readonly staleness?: Staleness | undefined;
+  /** The member and the backup each have writes of their own. The next start must rise above this revision of the backup. */
+  readonly forkedBelow?: number | undefined;
 }
 
 interface Uncompared {

@@ -61,6 +61,7 @@ export class Operator {
     return [
       ["printed command", command !== undefined, runCommand],
       ["start", text.includes("start the server once"), async () => undefined],
+      ["join", text.includes("split brain"), async () => void this.moveAside()],
       ["replace", size > 1 && /replace (this|a cluster) member/.test(text), () => this.#replace()],
       [
         "repair",

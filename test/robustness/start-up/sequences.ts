@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Random } from "../../framework/random.ts";
-import { until } from "../../framework/report.ts";
+import { retryUntilSuccess, until } from "../../framework/report.ts";
 import { forced, Operator } from "./operator.ts";
 import { copy, filesIn, remove, type Site, Violation } from "./site.ts";
 import { faults } from "./states.ts";
@@ -84,6 +84,44 @@ const steps = {
   async "offline-old-image"(context: Context) {
     rollBack(context);
     await catchUpLate(context);
+  },
+  /** Both histories are kept, so an operator ends the step by choosing one. */
+  async "offline-fork"(context: Context): Promise<void> {
+    const { site } = context;
+    if (site.peers.length > 0) return steps["old-image"](context);
+    const put = async () => Number((await site.first.call("kv/put", { key: btoa("fork") })).header.revision);
+    await site.serve();
+    await site.saveSnapshot();
+    await site.kill();
+    rollBack(context);
+    await whileOffline(site, async () => {
+      site.first.start();
+      await retryUntilSuccess("an offline write", put);
+    });
+    const revision = async () => Number((await site.first.call("maintenance/status", {})).header.revision);
+    await until("the revision rises", async () => (await revision()) > site.issued).catch(
+      ({ message }: Error) => {
+        throw new Violation("no revision repeats", message);
+      },
+    );
+    assert.ok((await site.first.outcome()).includes("fork"));
+    site.issued = await put();
+    await site.uploaded();
+    await site.kill();
+    context.operator.moveAside();
+    assert.equal(await context.operator.restoreSnapshot(), undefined);
+  },
+  /** The refusal advises the setting that the previous start had. */
+  async "force-and-lost-wal"(context: Context) {
+    await force(context);
+    if (context.site.peers.length > 0) return;
+    await context.site.stop();
+    remove(context.site.first.path("log"));
+    context.site.first.start();
+    if (typeof (await context.site.first.outcome()) === "string") {
+      await context.site.kill();
+      context.site.first.start(forced);
+    }
   },
   /** After a power failure, the last writes are only in the WAL. */
   async "offline-unapplied-image"(context: Context) {

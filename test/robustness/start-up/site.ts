@@ -41,7 +41,7 @@ export interface Shape {
 }
 
 const refusal =
-  /^.*(member halted by|waiting to restore.*utl restore|cannot use its data[\s\S]*no member has usable data).*/m;
+  /^.*(member halted by|split brain|waiting to restore.*utl restore|cannot use its data[\s\S]*no member has usable data).*/m;
 
 type Settings = Record<string, string | number | boolean>;
 
