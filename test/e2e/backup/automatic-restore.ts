@@ -162,9 +162,16 @@ const failures: Readonly<Record<string, Row>> = {
     async run(site) {
       await site.first.stop();
       rmSync(join(site.first.dataDir, "member/log"), { recursive: true });
+      const explicit = site.settings;
+      site.settings = { "initial-cluster-state": "auto" };
       await site.start();
       await site.waits(/no member has usable data/);
       assert.doesNotMatch(site.first.log(), /restoring/);
+      await site.first.kill();
+      site.settings = explicit;
+      await site.start();
+      await site.first.server!.logged(/repaired the database/);
+      await site.first.server!.ready();
     },
   },
   "The target is unreachable or missing": {
