@@ -38,6 +38,7 @@ import {
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
+import { replayAll } from "./replay.ts";
 import { deleteRecord } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
@@ -397,7 +398,7 @@ async function startEpoch(loaded: Loaded, options: RaftBootstrapOptions & BreakO
     ? await removePeers(loaded, options)
     : loaded.contents;
   await loaded.wal.close();
-  await (await import("./replay.ts")).replayAll({ backend, clock, logger }, entries);
+  await replayAll({ backend, clock, logger }, entries);
   const { revision } = backend.position;
   const log = { hardState, entries: [], last: appliedPosition(backend.position) };
   await breakHistory(backend, termOf(log), options, lastIndex);
