@@ -180,7 +180,7 @@ const droppedTables: Check = {
     );
     // The first advice works.
     await scene.start(member, { "shared-log": "", "force-new-cluster": true });
-    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
+    assert.deepEqual(await scene.agreedKeys({ hasLostWrites: true }), { key: "1" });
   },
 };
 

@@ -80,7 +80,7 @@ async function acrossMembers(site: Site): Promise<void> {
   assert.deepEqual(await backup.restore("log", `--to-time=${time}`, "--keep-revisions"), afterFailover);
   const bumped = await backup.restore("log");
   assert.deepEqual(withoutHistory(bumped), withoutHistory(latest));
-  assert.equal(bumped.revision, latest.revision + jumpRevisions);
+  assert.equal(bumped.revision, latest.revision + 1e12);
 }
 
 /** Runs a member that writes, and then removes its entries from the log, as a failover to a lagging replica would. */

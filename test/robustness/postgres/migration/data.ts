@@ -74,7 +74,8 @@ export async function stateOf(server: ServerProcess): Promise<State> {
   const { hash, compact_revision } = await call("maintenance/hashkv");
   const compactRevision = Number(compact_revision);
   const history = [];
-  for (let at = compactRevision; at <= revision; at++)
+  // A forced start leaves a gap of 10^9 revisions.
+  for (let at = Math.max(compactRevision, revision - (revision % 1e9)); at <= revision; at++)
     history.push((await call("kv/range", { ...allKeys, revision: at, keys_only: true }))["kvs"]);
   const leases = [];
   for (const ID of ((await call("lease/leases"))["leases"] as { ID: string }[]).map(({ ID }) => ID).sort()) {

@@ -127,7 +127,8 @@ async function forcesNewCluster(site: Site): Promise<void> {
   const { log, first, state } = await stoppedCache(site);
   await assert.rejects(site.start("second"), /is the cache of a shared log/);
   const forced = await site.start("second", ["--force-new-cluster"]);
-  assert.deepEqual(await stateOf(forced), state);
+  const raised = await stateOf(forced);
+  assert.deepEqual([withoutHistory(raised), raised.revision], [withoutHistory(state), state.revision + 1e9]);
   assert.deepEqual(await memberNames(forced), ["second"]);
   await write(forced, "forced");
   const after = await stateOf(forced);
@@ -144,7 +145,10 @@ async function toolsOnCache(site: Site): Promise<void> {
   const dir = site.dataDir("second");
   const flag = `--data-dir=${dir}`;
   await site.utl("defrag", flag);
-  assert.match(await site.utl("check", flag), /note: this is the cache of a shared log.*\nno problems found/);
+  assert.match(
+    await site.utl("check", flag),
+    /note: this is the cache of a shared log.*\nstart: .*set --shared-log.*\nno problems found/,
+  );
   const { revision: hashRevision, compactRevision, hash } = state;
   assert.deepEqual(JSON.parse(await site.utl("hashkv", dir, "-w", "json")), {
     hash,
