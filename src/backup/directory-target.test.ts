@@ -20,6 +20,29 @@ describe("DirectoryTarget", () => {
 
   targetSuite({ fresh: async () => new DirectoryTarget(await freshDir()), largeBytes: 5_000_000 });
 
+  it("starts no other call while one hangs, so that the WAL keeps a thread", async () => {
+    const dir = await freshDir();
+    const [hung, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const { makeDir } = nodeDisk;
+    nodeDisk.makeDir = (path) => {
+      nodeDisk.makeDir = makeDir;
+      hung.resolve();
+      return resumed.promise.then(() => nodeDisk.makeDir(path));
+    };
+    const target = new DirectoryTarget(dir);
+    const upload = target.create("a", [new Uint8Array(1)], 1);
+    await hung.promise;
+    const listings = [target.directories(), new DirectoryTarget(dir).directories()];
+    const useDisk = async () => {
+      for (let count = 0; count < 100; count++) await stat(dirname(dir));
+      return "still waiting";
+    };
+    const first = await Promise.race([...listings, useDisk()]);
+    resumed.resolve();
+    await Promise.all([upload, ...listings]);
+    assert.equal(first, "still waiting");
+  });
+
   it("removes abandoned uploads and keeps recent ones", async () => {
     const dir = await freshDir();
     const target = new DirectoryTarget(dir);

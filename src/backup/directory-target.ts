@@ -27,26 +27,21 @@ const noLinkCodes: readonly unknown[] = ["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOS
 
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
-/**
- * Runs one call at a time. On a hung network file system each call occupies one of the few threads that the process has for files,
- * and the WAL needs them too.
- */
-class CallQueue {
-  #last: Promise<unknown> = Promise.resolve();
+let lastCall: Promise<unknown> = Promise.resolve();
 
-  run<T>(call: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(call);
-    this.#last = result.catch(() => {});
-    return result;
-  }
+/**
+ * Runs one call at a time in the whole process. On a hung network file system each call occupies a thread of the pool, which has
+ * two on a small host, and the WAL needs the other.
+ */
+function enqueue<T>(call: () => Promise<T>): Promise<T> {
+  const result = lastCall.then(call);
+  lastCall = result.catch(() => {});
+  return result;
 }
 
 export class DirectoryTarget implements BackupTarget {
   readonly location: string;
   readonly #dir: string;
-  readonly #uploads = new CallQueue();
-  /** The queue for listings, reads and deletions. It is separate so that no upload waits for them. */
-  readonly #others = new CallQueue();
 
   /** The directory is created with the first file. */
   constructor(dir: string) {
@@ -60,7 +55,7 @@ export class DirectoryTarget implements BackupTarget {
   ): AsyncGenerator<readonly ListedFile[], void, undefined> {
     const parent = prefix.slice(0, prefix.lastIndexOf("/") + 1);
     const action = `list ${join(this.#dir, parent)}`;
-    const dir = await this.#call(this.#others, action, () => unlessMissing(this.#openDir(parent)));
+    const dir = await this.#call(action, () => unlessMissing(this.#openDir(parent)));
     if (dir === undefined) return;
     const after = options.startAfter?.startsWith(parent) ? options.startAfter.slice(parent.length) : "";
     const pages = sortedNames(dir.path, prefix.slice(parent.length), after);
@@ -68,16 +63,16 @@ export class DirectoryTarget implements BackupTarget {
       for (let isFirst = true; ; isFirst = false) {
         // A directory that disappears in the middle of a listing is an error.
         const nextPage = () => (isFirst ? unlessMissing(pages.next()) : pages.next());
-        const names = (await this.#call(this.#others, action, nextPage))?.value;
+        const names = (await this.#call(action, nextPage))?.value;
         if (!names) return;
         const files = names.map((name) => ({ name: parent + name, bytes: 0 }));
         yield options.skipSizes
           ? files
-          : await this.#call(this.#others, action, () => this.#withSizes(dir, files, options));
+          : await this.#withSizes(dir, files, options).catch((error) => this.#fail(action, error));
       }
     } finally {
       await pages.return();
-      await dir.close();
+      await enqueue(dir.close);
     }
   }
 
@@ -90,7 +85,9 @@ export class DirectoryTarget implements BackupTarget {
     const found: ListedFile[] = [];
     for (const { name } of files) {
       const path = `${dir.path}/${basename(name)}`;
-      const stats = mayBlock ? lstatSync(path, { throwIfNoEntry: false }) : await unlessMissing(lstat(path));
+      const stats = mayBlock
+        ? lstatSync(path, { throwIfNoEntry: false })
+        : await enqueue(() => unlessMissing(lstat(path)));
       if (stats?.isDirectory() === false) found.push({ name, bytes: stats.size });
     }
     return found;
@@ -98,14 +95,14 @@ export class DirectoryTarget implements BackupTarget {
 
   async directories(): Promise<readonly string[]> {
     const read = () => unlessMissing(readdir(this.#dir, { withFileTypes: true }));
-    const entries = (await this.#call(this.#others, `list ${this.#dir}`, read)) ?? [];
+    const entries = (await this.#call(`list ${this.#dir}`, read)) ?? [];
     // Symbolic links count, so that a restore reports them, and so do entries whose type the file system does not report.
     const isListed = (name: string) => !name.startsWith(unfinishedPrefix) && name !== "lost+found";
     return entries.flatMap((entry) => (!entry.isFile() && isListed(entry.name) ? entry.name : [])).sort();
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
-    const call = <T>(run: () => Promise<T>) => this.#call(this.#others, `read ${name}`, run);
+    const call = <T>(run: () => Promise<T>) => this.#call(`read ${name}`, run);
     const file = await call(() => this.#at(name, openNoFollow));
     try {
       // Most files are small, so the buffer starts small.
@@ -117,7 +114,7 @@ export class DirectoryTarget implements BackupTarget {
         at += count;
       }
     } finally {
-      await file.close();
+      await enqueue(() => file.close());
     }
   }
 
@@ -127,7 +124,7 @@ export class DirectoryTarget implements BackupTarget {
     totalBytes: number,
     signal?: AbortSignal,
   ): Promise<void> {
-    const call = <T>(run: () => Promise<T>) => this.#call(this.#uploads, `write ${name}`, run);
+    const call = <T>(run: () => Promise<T>) => this.#call(`write ${name}`, run);
     const unfinished = await call(() => this.#openUnfinishedDir());
     const part = join(unfinished.path, `${randomU64().toString(16).padStart(16, "0")}.part`);
     const publish = async (path: string) => {
@@ -148,7 +145,7 @@ export class DirectoryTarget implements BackupTarget {
       if (!(await call(() => this.#at(name, publish, true)))) throw new NameTakenError(this.location, name);
     } finally {
       // Already gone after a rename. After a failure, `removeUnfinished` deletes it later.
-      await this.#uploads.run(() => unlink(part).finally(unfinished.close)).catch(() => {});
+      await enqueue(() => unlink(part).finally(unfinished.close)).catch(() => {});
     }
   }
 
@@ -169,7 +166,7 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#call(this.#others, `remove ${name}`, async () => {
+    await this.#call(`remove ${name}`, async () => {
       await unlessMissing(this.#at(name, unlink));
       // Succeeds only after the last file of a timeline.
       if (name.includes("/")) await this.#at(dirname(name), rmdir).catch(() => {});
@@ -178,13 +175,13 @@ export class DirectoryTarget implements BackupTarget {
 
   async has(name: string): Promise<boolean> {
     const find = () => unlessMissing(this.#at(name, (path) => lstat(path)));
-    return (await this.#call(this.#uploads, `look up ${name}`, find)) !== undefined;
+    return (await this.#call(`look up ${name}`, find)) !== undefined;
   }
 
   async removeUnfinished(olderThanMs: number): Promise<void> {
     // Another member may complete its file at any time.
     const attempt = <T>(name: string, use: (path: string) => Promise<T>) =>
-      this.#others.run(() => this.#at(name, use)).catch(() => undefined);
+      enqueue(() => this.#at(name, use)).catch(() => undefined);
     const namesIn = async (dir: string) => (await attempt(`${dir}/`, (path) => readdir(path))) ?? [];
     const removeIfIdle = async (path: string) => {
       if (Date.now() - (await lstat(path)).mtimeMs > Math.min(olderThanMs, idleMs)) await unlink(path);
@@ -211,13 +208,13 @@ export class DirectoryTarget implements BackupTarget {
     return dir;
   }
 
-  async #call<T>(queue: CallQueue, action: string, run: () => Promise<T>): Promise<T> {
-    try {
-      return await queue.run(run);
-    } catch (error) {
-      const message = `${this.location}: could not ${action}: ${withoutPins((error as Error).message)}`;
-      throw new BackupTargetError(message, { cause: error, isMissing: codeOf(error) === "ENOENT" });
-    }
+  #call<T>(action: string, run: () => Promise<T>): Promise<T> {
+    return enqueue(run).catch((error) => this.#fail(action, error));
+  }
+
+  #fail(action: string, error: Error): never {
+    const message = `${this.location}: could not ${action}: ${withoutPins(error.message)}`;
+    throw new BackupTargetError(message, { cause: error, isMissing: codeOf(error) === "ENOENT" });
   }
 }
 
