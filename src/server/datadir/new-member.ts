@@ -1,5 +1,6 @@
 /** Creates the data directory of a member of a new cluster: the caller fills the database, and this adds the WAL. */
 
+import { dirname } from "node:path";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { goQuote } from "../../lib/go-quote.ts";
@@ -13,6 +14,7 @@ import { computeClusterId, formatId, type Member, memberToJson } from "../../sta
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { createWal } from "./create-wal.ts";
 import type { MemberDirs } from "./layout.ts";
+import { recordForcedStart } from "./open-data.ts";
 import { stageMember } from "./staging.ts";
 
 export interface NewMemberOptions extends MemberDirs {
@@ -64,6 +66,8 @@ export function createMemberDir(
       makeCluster();
       const filled = await fillStore(store, makeCluster);
       announceMembers(filled.cluster, logger);
+      // A forgotten --force-new-cluster would remove the other restored members, with the writes that they have accepted since.
+      if (filled.cluster.members.length > 1) await recordForcedStart(dirname(store), "forced");
       const dirs = await prepareWal();
       if (dirs.length > 0) logger.warn("quarantined the old data", { dirs });
       await createWalFor(log, filled);

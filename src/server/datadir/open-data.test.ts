@@ -14,8 +14,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
+import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { createMemberDir } from "./new-member.ts";
 import { type DataDir, openData } from "./open-data.ts";
 import { createEtcdDir } from "./testing/etcd-dir.ts";
 
@@ -43,6 +45,24 @@ describe("a data directory", () => {
     writeFileSync(guardFile(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
     await close(await open(dir));
     assert.equal(readFileSync(guardFile(dir), "utf8"), text);
+  });
+
+  it("restored for several members ignores --force-new-cluster until a start without it", async () => {
+    const dataDir = join(root, "restored");
+    const initialCluster = new Map(["a", "b"].map((name) => [name, [`http://${name}:2380`]]));
+    const member = { dataDir, walDir: undefined, name: "a", initialCluster, initialClusterToken: "" };
+    await createMemberDir(member, silentLogger, async (_, createCluster) => ({
+      cluster: createCluster(),
+      index: 2 as RaftIndex,
+      term: 1 as Term,
+    }));
+    const acted = [];
+    for (const forceNewCluster of [true, false, true]) {
+      const data = await openData(configFromObject({ dataDir, forceNewCluster }), silentLogger);
+      acted.push(data.isForced);
+      await close(data);
+    }
+    assert.deepEqual(acted, [false, false, true]);
   });
 
   it("written by etcd is converted by only one of two concurrent servers", async () => {

@@ -264,7 +264,7 @@ async function reviewForcedMarker(
   const marker = join(member, names.forced);
   if (!(await exists(marker))) return;
   if (!forceNewCluster) return rm(marker);
-  logger.at("datadir").warn("ignoring --force-new-cluster, which was already set at the previous start", {
+  logger.at("datadir").warn("ignoring --force-new-cluster, which may be left over from an earlier recovery", {
     action: `remove the setting; to force a new cluster again, delete ${marker} and restart`,
   });
 }
