@@ -29,6 +29,7 @@ import { listErrorsOf, readCatalog } from "./catalog.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "./checkpoint.ts";
 import { type Comparison, compareWithBackup, endOf, revisionOf } from "./compare.ts";
 import { fingerprintOf } from "./fingerprint.ts";
+import { type OfflineServer, type OfflineWrites, trackOfflineWrites } from "./offline-writes.ts";
 import type { BackupTarget } from "./target.ts";
 
 /** An offline device serves its own data after this long. The comparison then precedes its first upload. */
@@ -45,7 +46,7 @@ export class HistoryGuard {
   readonly #member: string;
   /** Whether this is the first start in a row without a comparison. */
   #isFirstOffline = false;
-  #replayRecorded: Promise<void> | undefined;
+  #offlineWrites: OfflineWrites | undefined;
   /** Once set, the record belongs to the next start. */
   #restart: StaleDataError | undefined;
 
@@ -122,22 +123,11 @@ export class HistoryGuard {
     return { issuedRevision, onBreak, mustBreak };
   }
 
-  /** Call it before the server starts. The writes that it replays from its WAL must not count as accepted offline. */
-  recordReplay(server: Pick<EtcdServer, "caughtUp" | "store">): void {
-    if (!this.#isFirstOffline) return;
-    const save = async (idleRevision: number) => {
-      const { uncompared, ...record } = await readHistoryRecord(this.#member);
-      if (!uncompared || (uncompared.idleRevision === idleRevision && uncompared.revision <= idleRevision))
-        return;
-      const revision = Math.min(uncompared.revision, idleRevision);
-      await writeHistoryRecord(this.#member, {
-        ...record,
-        uncompared: { ...uncompared, revision, idleRevision },
-      });
-    };
-    void server.caughtUp.then(() => {
-      this.#replayRecorded = save(server.store.revision).catch(() => {});
-    });
+  /** Call it before the server starts. */
+  async watch(server: OfflineServer): Promise<void> {
+    const record = await readHistoryRecord(this.#member);
+    if (record.uncompared)
+      this.#offlineWrites = trackOfflineWrites(server, this.#member, record, this.#isFirstOffline);
   }
 
   /**
@@ -149,7 +139,7 @@ export class HistoryGuard {
     restart: (error: Error) => void,
   ): Promise<boolean> {
     if (this.#restart) throw this.#restart;
-    await this.#replayRecorded;
+    await this.#offlineWrites?.flush();
     const record = await readHistoryRecord(this.#member);
     const { epochId, uncompared } = record;
     if (record.forkedBelow !== undefined) await this.clear();
@@ -166,8 +156,10 @@ export class HistoryGuard {
         throw this.#restart;
       };
       const isSoleVoter = cluster.voters().length === 1;
-      if (isSoleVoter && store.revision === uncompared?.idleRevision)
-        await restartWith({ ...record, staleness });
+      await this.#offlineWrites?.stop();
+      const latest = await readHistoryRecord(this.#member);
+      if (isSoleVoter && store.revision === latest.uncompared?.idleRevision)
+        await restartWith({ ...latest, staleness });
       this.#logger.error("this member has accepted writes although the backup has others; both are kept", {
         target: this.#target.location,
         reason: staleness.reason,
@@ -188,9 +180,14 @@ export class HistoryGuard {
     return epochId !== undefined;
   }
 
+  /** Call it before the data directory is closed. */
+  async stop(): Promise<void> {
+    await this.#offlineWrites?.stop();
+  }
+
   /** Call it when the backup is known to continue this member's data. */
   async clear(): Promise<void> {
-    await this.#replayRecorded;
+    await this.#offlineWrites?.stop();
     return writeHistoryRecord(this.#member, {});
   }
 

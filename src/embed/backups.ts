@@ -66,7 +66,7 @@ export async function openBackups(config: Config, logger: Logger): Promise<Backu
       return listing;
     },
     async start(running) {
-      guard.recordReplay(running.server);
+      await guard.watch(running.server);
       writer = await startWriter(config, target, guard, running);
       return writer;
     },

@@ -20,7 +20,7 @@ import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
-import { recordBreak, StaleDataError } from "../server/datadir/history-record.ts";
+import { recordBreak, recordSkippedBackup, StaleDataError } from "../server/datadir/history-record.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
 import { type DataDir, openData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
@@ -228,6 +228,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   if (startup.restored) audit?.log.restored(startup.restored.details);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
+  shutdown.defer(() => backups?.guard.stop());
   shutdown.defer(() => backupWriter?.stop());
   const monitor = startMonitor(startup, server, peerPort);
   shutdown.defer(() => monitor?.stop());
@@ -354,8 +355,9 @@ function serverOptions(
     },
     identity: auto?.identity,
     validate: auto && peerPort && ((local, isForced) => auto.validate(local, peerPort.finder, isForced)),
-    checkBackup: backups && ((local) => backups.guard.beforeStart(local)),
     ...(memberDir !== undefined && {
+      checkBackup: (local) =>
+        backups?.guard.beforeStart(local) ?? recordSkippedBackup(memberDir, local).then(() => ({})),
       onBreak: (made) => recordBreak(memberDir, made),
       onForce: (state) => recordForcedStart(memberDir, state),
     }),

@@ -7,9 +7,11 @@ import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
 import { chownTreeToDirOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { exists } from "../../lib/runtime/exists.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import { encodeState } from "../../lib/state-file.ts";
+import type { VoterData } from "../../replication/raft/bootstrap.ts";
 import type { HistoryBreak } from "../../replication/raft/break-history.ts";
 import { names } from "./layout.ts";
 
@@ -34,7 +36,7 @@ export interface HistoryRecord {
 interface Uncompared {
   readonly index: number;
   readonly revision: number;
-  /** The revision that the member has for as long as it accepts no write. */
+  /** The revision that the member has for as long as it accepts no write. 0 after a write that has no revision. */
   readonly idleRevision: number;
   /** Set if the data was chosen (`isChosen`). Only a history of its own epoch can then prove it stale. */
   readonly isChosen?: boolean;
@@ -75,6 +77,16 @@ export async function recordBreak(
     uncompared: { ...uncompared, idleRevision, isChosen: isChosen(record) },
     staleness,
   });
+}
+
+/** Call it when a sole voter starts without `--backup-to`. If it had a backup, its next writes are not part of that one's history. */
+export async function recordSkippedBackup(member: string, data: VoterData): Promise<void> {
+  const record = await readHistoryRecord(member);
+  if (record.uncompared || !(await exists(join(member, names.checkpoint)))) return;
+  const { index, revision, appliedRevision: idleRevision } = data;
+  const uncompared = { index, revision, idleRevision, isChosen: isChosen(record) };
+  // A member with a full disk must still start.
+  await writeHistoryRecord(member, { ...record, uncompared }).catch(() => {});
 }
 
 /** Whether the data is meant to replace whatever the backup has, as after a restore by an operator. */
