@@ -62,7 +62,8 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
     const { id, info } = history.tip;
     const reason =
       `timeline ${id}${info ? ` (${describeWriter(info)})` : ""} ${relation}: it reaches revision ${revisionOf(history)} ` +
-      `(entry ${history.endIndex}), and this data revision ${revision} (entry ${index})`;
+      `(entry ${history.endIndex}), and this data revision ${revision} (entry ${index})` +
+      (hasWritten ? `, after which it has accepted writes of its own up to revision ${local.revision}` : "");
     return { staleness: { reason, isContained: isContained && !hasWritten }, own, related };
   };
   if (own.length === 0) {
