@@ -9,11 +9,14 @@
 (* crashes need no actions: a member may campaign or pause at any time.     *)
 (* Pre-votes and the checks before a removal only reject steps, so they are *)
 (* left out.                                                                *)
+(*                                                                          *)
+(* A witness that lies may grant any request without recording it. That     *)
+(* includes whatever a store does that grants twice, is rolled back,        *)
+(* forgets a write or exists in two copies.                                 *)
 EXTENDS Naturals, Sequences, FiniteSets, TLC
 
 CONSTANTS
-  Members,
-  Witness,
+  Lies,
   TermMax,
   LengthMax,
   Variant   \* "correct", or one of the wrong designs below
@@ -24,8 +27,16 @@ VARIABLES
   swaps,    \* compare-and-swaps in flight
   history   \* every entry that a leader has committed; no action depends on it
 
-Free == [term |-> 0, holder |-> Witness]
-Missing == [term |-> TermMax + 1, holder |-> Witness]
+Members == {0, 1}
+Witness == 2
+
+\* `released` is the log with which the holder has stopped, and `base` that of its claim.
+Nowhere == [term |-> 0, index |-> 0]
+Held(m, term) == [term |-> term, holder |-> m, released |-> <<>>, base |-> Nowhere]
+Free == Held(Witness, 0)
+Missing == Held(Witness, TermMax + 1)
+Placeholder == Held(Witness, TermMax + 2)
+NoClaim == [term |-> 0, base |-> Nowhere, end |-> 0]
 
 PeerOf(m) == CHOOSE p \in Members : p # m
 Smaller(x, y) == IF x < y THEN x ELSE y
@@ -48,10 +59,26 @@ Following(m, term) == [node[m] EXCEPT !.term = term, !.role = "follower", !.acke
 HasSpace(m) == Len(node[m].log) < LengthMax
 MayCampaign(m) == m \in Voters(m) /\ node[m].term < TermMax /\ HasSpace(m)
 
+\* Rule 6.
+SoloTerm(m) ==
+  LET next == node[m].term + 1 IN IF next % 2 = m \/ Variant = "shared terms" THEN next ELSE next + 1
+
+\* Rule 7.
+EndsInClaim(m) == node[m].claim.term > 0 /\ Last(m).term <= node[m].claim.term
+HasClaim(m) ==
+  IF Variant = "claim ends before the commit" THEN EndsInClaim(m)
+  ELSE node[m].claim.term > 0 /\ node[m].log[node[m].commit].term <= node[m].claim.term
+Precedes(claim, base) ==
+  base.term > claim.term \/ (base.term = claim.term /\ claim.end > 0 /\ base.index >= claim.end)
+Alarm ==
+  /\ Variant # "no claims"
+  /\ \A m \in Members : HasClaim(m) /\ ~Precedes(node[m].claim, node[PeerOf(m)].claim.base)
+
 Init ==
   \E voters \in {Members, Members \cup {Witness}} :
     /\ history = <<[term |-> 0, voters |-> voters]>>
-    /\ node = [m \in Members |-> [term |-> 0, role |-> "follower", log |-> history, commit |-> 1, acked |-> 0]]
+    /\ node = [m \in Members |->
+                [term |-> 0, role |-> "follower", log |-> history, commit |-> 1, acked |-> 0, claim |-> NoClaim]]
     /\ record = Free
     /\ swaps = {}
 
@@ -61,9 +88,10 @@ Allows(m, term) ==
   /\ term > Seen.term
   /\ \/ Seen.holder \in {m, Witness}
      \/ Last(m).term > Seen.term
+     \/ node[m].log = Seen.released
      \/ Variant = "same term" /\ Last(m).term = Seen.term
      \/ Variant = "only votes"
-SwapFor(m, term) == [old |-> record, new |-> [term |-> term, holder |-> m]]
+SwapFor(m, term) == [old |-> record, new |-> Held(m, term)]
 
 \* Rules 1 and 5. A single voter needs no peer.
 ElectByPeer(m) ==
@@ -74,7 +102,7 @@ ElectByPeer(m) ==
   IN /\ MayCampaign(m)
      /\ IF Majority(m, {m})
         THEN node' = [node EXCEPT ![m] = Elected(m, term, "paired")]
-        ELSE /\ Majority(m, Members) /\ term > node[p].term /\ isCurrent
+        ELSE /\ Majority(m, Members) /\ term > node[p].term /\ isCurrent /\ ~Alarm
              /\ node' = [node EXCEPT ![m] = Elected(m, term, "paired"), ![p] = Following(p, term)]
      /\ swaps' = IF Variant = "asks both" /\ Allows(m, term) THEN swaps \cup {SwapFor(m, term)} ELSE swaps
      /\ UNCHANGED <<record, history>>
@@ -87,37 +115,76 @@ NextTerm(m) ==
 
 \* Rules 1 and 3.
 AskWitness(m) ==
-  LET term == node[m].term + 1
+  LET term == SoloTerm(m)
       resumes == Variant = "holder resumes" /\ record.holder = m
-  IN /\ MayCampaign(m) /\ Witness \in Voters(m) /\ Allows(m, term)
+  IN /\ MayCampaign(m) /\ Witness \in Voters(m) /\ term <= TermMax /\ Allows(m, term)
      /\ node' = [node EXCEPT ![m] = [Following(m, term) EXCEPT !.role = IF resumes THEN "granted" ELSE "asking"]]
      /\ swaps' = IF resumes THEN swaps ELSE swaps \cup {SwapFor(m, term)}
      /\ UNCHANGED <<record, history>>
 
-\* The other swaps expect an earlier record, so they have failed.
+Lie(m) ==
+  /\ Lies /\ MayCampaign(m) /\ Witness \in Voters(m) /\ SoloTerm(m) <= TermMax
+  /\ node' = [node EXCEPT ![m] = [Following(m, SoloTerm(m)) EXCEPT !.role = "granted"]]
+  /\ UNCHANGED <<record, swaps, history>>
+
+\* No value is written twice, so after a change only a swap that expects no record can still succeed. It may have been sent twice.
+Surviving == {s \in swaps : s.old = Missing}
 Swap(s) ==
   LET m == s.new.holder IN
   /\ s.old = record
   /\ record' = s.new
-  /\ swaps' = {}
+  /\ swaps' = Surviving
   /\ node' = IF node[m].role = "asking" /\ node[m].term = s.new.term
              THEN [node EXCEPT ![m].role = "granted"] ELSE node
   /\ UNCHANGED history
 
-DeleteRecord == record' = Missing /\ swaps' = {} /\ UNCHANGED <<node, history>>
+\* A record in another store counts as missing. A placeholder may arrive at any time, and each one is unique.
+DeleteRecord == record' \in {Missing, Placeholder} /\ swaps' = Surviving /\ UNCHANGED <<node, history>>
 
-\* The response may arrive long after the swap.
+\* The response may arrive long after the swap. The claim is durable before the first entry.
+Claim(m) ==
+  LET base == IF EndsInClaim(m) THEN node[m].claim.base ELSE [term |-> Last(m).term, index |-> Len(node[m].log)] IN
+  /\ node[m].role = "granted"
+  /\ node' = [node EXCEPT ![m].role = "claimed", ![m].claim = [term |-> node[m].term, base |-> base, end |-> 0]]
+  /\ UNCHANGED <<record, swaps, history>>
+
 LeadSolo(m) ==
-  /\ node[m].role = "granted" /\ Majority(m, {m, Witness})
+  /\ node[m].role = "claimed" /\ Majority(m, {m, Witness})
   /\ node' = [node EXCEPT ![m] = Elected(m, node[m].term, "solo")]
   /\ UNCHANGED <<record, swaps, history>>
+
+\* Rule 8. The server releases only a log whose end the peer can rebuild.
+Release(m) ==
+  LET n == node[m] IN
+  /\ n.role = "solo" /\ record = Held(m, n.term)
+  /\ node' = [node EXCEPT ![m] = [Following(m, n.term) EXCEPT !.claim.end = Len(n.log)]]
+  /\ swaps' = swaps \cup {[old |-> record, new |-> [record EXCEPT !.released = n.log, !.base = n.claim.base]]}
+  /\ UNCHANGED <<record, history>>
+
+Adopt(m) ==
+  /\ record.released # <<>> /\ record.holder # m /\ node[m].term <= record.term
+  /\ HasClaim(m) => Precedes(node[m].claim, record.base)
+  /\ \A i \in DOMAIN record.released :
+       ~StartsWith(node[m].log, Prefix(record.released, i)) => record.released[i].voters = record.released[i - 1].voters
+  /\ node' = [node EXCEPT ![m] = [Following(m, record.term) EXCEPT !.log = record.released]]
+  /\ UNCHANGED <<record, swaps, history>>
+
+\* Rule 9.
+Recreate(m) ==
+  LET claim == node[m].claim IN
+  /\ record = IF Variant = "no placeholder" THEN Missing ELSE Placeholder
+  /\ HasClaim(m)
+  /\ claim.term = node[m].term \/ Variant = "recreates after a vote"
+  /\ claim.end = 0 \/ Variant = "recreates after a release"
+  /\ swaps' = swaps \cup {SwapFor(m, claim.term)}
+  /\ UNCHANGED <<node, record, history>>
 
 \* A write keeps the voters. A change adds or removes one, after the previous change is committed.
 \* A removed voter never returns, because its successor has a new ID.
 Propose(m, voters) ==
   /\ Leads(m) /\ HasSpace(m)
   /\ \/ voters = Last(m).voters
-     \/ /\ HasCommittedInTerm(m) /\ Last(m).voters = Stored(m)
+     \/ /\ ~Lies /\ HasCommittedInTerm(m) /\ Last(m).voters = Stored(m)
         /\ Cardinality((voters \ Stored(m)) \cup (Stored(m) \ voters)) = 1
         /\ voters \cap Members # {}
         /\ \A i \in DOMAIN node[m].log : node[m].log[i].voters \cap voters \subseteq Stored(m)
@@ -130,7 +197,7 @@ Replicate(m, n) ==
       sent == Prefix(node[m].log, n)
       log == IF StartsWith(node[p].log, sent) THEN node[p].log ELSE sent
       commit == Smaller(Len(log), Larger(node[p].commit, Smaller(node[m].commit, n)))
-  IN /\ Leads(m) /\ node[p].term <= node[m].term /\ n \in node[m].acked .. Len(node[m].log)
+  IN /\ Leads(m) /\ ~Alarm /\ node[p].term <= node[m].term /\ n \in node[m].acked .. Len(node[m].log)
      /\ node' = [node EXCEPT ![m].acked = n,
                              ![p] = [Following(p, node[m].term) EXCEPT !.log = log, !.commit = commit]]
      /\ UNCHANGED <<record, swaps, history>>
@@ -148,18 +215,25 @@ Commit(m, n) ==
 
 Next ==
   \/ \E m \in Members :
-       \/ ElectByPeer(m) \/ NextTerm(m) \/ AskWitness(m) \/ LeadSolo(m)
+       \/ ElectByPeer(m) \/ NextTerm(m) \/ AskWitness(m) \/ Claim(m) \/ LeadSolo(m)
+       \/ Lie(m) \/ Release(m) \/ Adopt(m) \/ Recreate(m)
        \/ \E voters \in SUBSET (Members \cup {Witness}) : Propose(m, voters)
        \/ \E n \in 1..LengthMax : Replicate(m, n) \/ Commit(m, n)
   \/ \E s \in swaps : Swap(s)
   \/ DeleteRecord
 
 Spec == Init /\ [][Next]_<<node, record, swaps, history>>
-Symmetry == Permutations(Members)
 
 OneLeaderPerTerm == \A m \in Members : ~(Leads(m) /\ Leads(PeerOf(m)) /\ node[m].term = node[PeerOf(m)].term)
 
 NoWriteIsLost == \A m \in Members : StartsWith(history, Prefix(node[m].log, node[m].commit))
+
+NoFalseAlarm == ~Alarm
+
+\* The members exchange nothing but their claims during an alarm, so it starts at their first contact.
+Committed(m) == Prefix(node[m].log, node[m].commit)
+DivergenceIsDetected == Alarm \/ \E m \in Members : StartsWith(Committed(m), Committed(PeerOf(m)))
+BothCopiesAreKept == [][\A m \in Members : StartsWith(node'[m].log, Committed(m))]_node
 
 \* A solo leader serves linearizable reads without contacting its peer or the witness.
 NoReadIsStale == \A m \in Members :
