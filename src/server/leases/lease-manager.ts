@@ -8,7 +8,7 @@ import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { encodeLeaseCheckpointRequest, encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type LeaseId, noLease } from "../../lib/ids.ts";
+import { type LeaseId, noLease, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replication/log.ts";
@@ -30,13 +30,17 @@ const revocationsMax = 512;
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
+/** An election is frequent if this many earlier terms with a leader have started within the window. */
+const frequentTerms = 3;
+/** Covers all terms that are too short for a checkpoint. */
+const frequentWindowMs = 20 * 60_000;
 
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
   readonly clock: Clock;
   readonly settings: Timing;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly log: Pick<ReplicatedLog, "verifyLeader" | "stalledMs">;
+  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs">;
   readonly logger: Logger;
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
@@ -61,6 +65,9 @@ export class LeaseManager {
   readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
   #nextPollMs = 0;
+  #tickedMs: number | undefined;
+  /** The latest terms that had a leader, the current one first. */
+  #terms: { readonly term: number; readonly startMs: number }[] = [];
   /** Renewals of expired leases. They complete when the lease has been revoked. */
   readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
   #revocationWaiterCount = 0;
@@ -95,8 +102,11 @@ export class LeaseManager {
   /** Call when this member is the leader and has applied all entries of earlier terms. */
   promote(): void {
     const { lessor, settings, scheduler, onFatal } = this.#options;
+    const nowMs = this.nowMs();
+    this.#recordTerm(nowMs);
+    const isFrequent = nowMs - (this.#terms[frequentTerms]?.startMs ?? -Infinity) < frequentWindowMs;
     scheduler.run(
-      lessor.promote(this.nowMs(), electionTimeoutMs(settings)),
+      lessor.promote(nowMs, electionTimeoutMs(settings), isFrequent),
       () => {},
       onFatal,
       () => false,
@@ -114,7 +124,13 @@ export class LeaseManager {
   tick(): void {
     this.#clock.tick();
     const nowMs = this.nowMs();
-    if (nowMs < this.#nextPollMs || !this.#options.lessor.isPrimary) return;
+    const { lessor, log } = this.#options;
+    if (log.leader !== noMember) {
+      lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
+      this.#recordTerm(nowMs);
+    }
+    this.#tickedMs = nowMs;
+    if (nowMs < this.#nextPollMs || !lessor.isPrimary) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#revokeExpired(nowMs);
     this.#checkpoint(nowMs);
@@ -171,6 +187,12 @@ export class LeaseManager {
   stop(): void {
     const error = errors.stopped();
     for (const { done } of this.#takeWaiters()) done(error, 0);
+  }
+
+  #recordTerm(startMs: number): void {
+    const { term } = this.#options.log;
+    if (term !== this.#terms[0]?.term)
+      this.#terms = [{ term, startMs }, ...this.#terms.slice(0, frequentTerms)];
   }
 
   #renew(id: LeaseId, done: KeepAliveDone): void {

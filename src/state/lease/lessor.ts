@@ -65,6 +65,8 @@ export interface TimeToLive {
 }
 
 export class Lessor {
+  /** For how long this member has known a leader, so that leases could be renewed. The caller advances it. */
+  servedMs = 0;
   readonly #minTtlSeconds: number;
   readonly #primaryOptions: PrimaryOptions;
   readonly #leases = new Map<LeaseId, Lease>();
@@ -143,7 +145,9 @@ export class Lessor {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
       const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
-      this.#leases.set(id, createLease(id, ttlSeconds, row.remainingTtlSeconds));
+      const lease = createLease(id, ttlSeconds, row.remainingTtlSeconds);
+      lease.checkpointServedMs = this.servedMs;
+      this.#leases.set(id, lease);
       if (this.#leases.size % leasesPerStep === 0) yield;
     }
   }
@@ -185,6 +189,7 @@ export class Lessor {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
       lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
+      lease.checkpointServedMs = this.servedMs;
       lease.isCheckpointPending = false;
       if (lease.remainingTtlSeconds === 0) lease.isClearing = false;
       rows.push(rowOf(lease));
@@ -197,13 +202,14 @@ export class Lessor {
   /**
    * Starts tracking deadlines. Call it once all entries of earlier terms are applied. Each lease gets its
    * checkpointed or full TTL plus `extendMs` (an election timeout), which gives its owner time to find the
-   * new leader.
+   * new leader. If the election `isFrequent`, the time served since the checkpoint is deducted.
    *
    * The promotion takes effect immediately. The returned steps add the leases to the heaps that `expired`
    * reads, and stop early after a demotion.
    */
-  promote(nowMs: number, extendMs: number): Steps<void> {
-    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs });
+  promote(nowMs: number, extendMs: number, isFrequent = false): Steps<void> {
+    const servedMs = isFrequent ? this.servedMs : undefined;
+    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs, servedMs });
     this.#primary = primary;
     return this.#adoptAll(primary);
   }

@@ -40,18 +40,27 @@ const workLimit = 2000;
 /** Window length of the revocation rate limit. */
 const rateWindowMs = 500;
 
+export interface Promotion {
+  readonly nowMs: number;
+  readonly extendMs: number;
+  /** `Lessor.servedMs`, if elections are frequent: see DESIGN.md. */
+  readonly servedMs: number | undefined;
+}
+
 export class Primary {
   readonly #options: PrimaryOptions;
   /** Non-zero, and different from the epoch of every earlier `Primary`. */
   readonly #epoch: number;
   /** The time from which the remaining TTLs of inherited leases are counted. */
   readonly #baseMs: number;
+  readonly #servedMs: number | undefined;
   readonly #expiry = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
   #windowStartMs: number;
   #issuedInWindow = 0;
 
-  constructor(options: PrimaryOptions, epoch: number, times: { nowMs: number; extendMs: number }) {
+  constructor(options: PrimaryOptions, epoch: number, times: Promotion) {
+    this.#servedMs = times.servedMs;
     this.#options = options;
     this.#epoch = epoch;
     this.#baseMs = times.nowMs + times.extendMs;
@@ -65,7 +74,12 @@ export class Primary {
 
   /** Starts tracking a lease inherited from the previous leader. Does nothing if it is already tracked. */
   adopt(lease: Lease): void {
-    if (lease.epoch !== this.#epoch) this.#track(lease, this.#inheritedDeadline(lease), this.#baseMs);
+    if (lease.epoch === this.#epoch) return;
+    this.#track(lease, this.#inheritedDeadline(lease), this.#baseMs);
+    if (this.#servedMs === undefined || lease.remainingTtlSeconds > 0 || !this.#options.checkpoints) return;
+    if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
+    lease.nextCheckpointMs = this.#baseMs;
+    lease.checkpoint = this.#checkpoints.add(this.#baseMs, lease);
   }
 
   /** Stops tracking a revoked lease. */
@@ -137,7 +151,10 @@ export class Primary {
   checkpointOf(lease: Lease, nowMs: number): LeaseCheckpoint | undefined {
     this.adopt(lease);
     const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000);
-    const isRedundant = remainingTtlSeconds >= (lease.remainingTtlSeconds || lease.ttlSeconds);
+    // While elections are frequent, even a checkpoint of the full TTL is of use.
+    const isRedundant =
+      remainingTtlSeconds >=
+      (lease.remainingTtlSeconds || lease.ttlSeconds + (this.#servedMs === undefined ? 0 : 1));
     // While a checkpoint of 0 is in flight, a later checkpoint could follow it in the log and undo the
     // renewal.
     if (isRedundant || remainingTtlSeconds <= 0 || lease.isClearing) return undefined;
@@ -146,7 +163,9 @@ export class Primary {
   }
 
   #inheritedDeadline(lease: Lease): number {
-    return this.#baseMs + (lease.remainingTtlSeconds || lease.ttlSeconds) * 1000;
+    if (lease.remainingTtlSeconds === 0) return this.#baseMs + lease.ttlSeconds * 1000;
+    const usedMs = Math.max(0, (this.#servedMs ?? 0) - lease.checkpointServedMs);
+    return this.#baseMs + Math.max(0, lease.remainingTtlSeconds * 1000 - usedMs);
   }
 
   #track(lease: Lease, deadlineMs: number, nowMs: number): void {
