@@ -132,6 +132,13 @@ function checkWitness(settings: Settings): void {
   } catch (cause) {
     throw new ConfigError(`--witness: ${(cause as Error).message}`, { settings: ["witness"] });
   }
+  const asPrefix = (url: string) => `${url}/`.replace(/\/+/g, "/").replace(/^S3/, "s3");
+  if (witness.startsWith("s3:") && asPrefix(settings.backupTo).startsWith(asPrefix(witness))) {
+    throw new ConfigError(
+      `on some S3 servers, the object of --witness would hide the backup below it: use another key, such as ${witness}.witness, and delete that object if it exists`,
+      { settings: ["witness", "backupTo"] },
+    );
+  }
   const needs: readonly (readonly [FieldName, boolean, string])[] = [
     ["witnessCacert", witness.startsWith("https:"), "an https:// URL in --witness; S3 uses AWS_CA_BUNDLE"],
     ["witnessCert", witness.startsWith("https:"), "an https:// URL in --witness"],

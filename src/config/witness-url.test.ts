@@ -28,6 +28,9 @@ describe("--witness", () => {
       ["--witness=https://a:1/w --witness-cert=c", /needs --witness-key/],
       ["--witness=https://a:1/w --witness-user=u", /needs --witness-password-file/],
       ["--witness=s3://b/w --witness-user=u --witness-password-file=p", /needs the URL of an etcd/],
+      ...["b/w", "b//w/", "b/w/backup"].map(
+        (to) => [`--witness=s3://b/w --backup-to=s3://${to}`, /would hide the backup/] as const,
+      ),
       ["--witness=s3://b/w --shared-log=postgres://db/etcd", /cannot be combined with --shared-log/],
     ];
     for (const [args, expected] of cases)
