@@ -21,6 +21,7 @@ import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
 import { recordBreak, recordSkippedBackup, StaleDataError } from "../server/datadir/history-record.ts";
+import { memberDirOf } from "../server/datadir/layout.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
 import { type DataDir, openData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
@@ -51,7 +52,7 @@ import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 import { etcliteVersion } from "./version.ts";
-import { openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
+import { openClaimFile, openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
 
 /** Grace period for in-flight calls during shutdown. */
 const shutdownGraceMs = 500;
@@ -280,7 +281,13 @@ async function openServer(startup: Startup, options: RaftServerOptions): Promise
   const witness = config.witness === "" ? undefined : await openWitnessStore(config);
   shutdown.defer(() => witness?.close());
   const witnessStore = witness ?? startup.witnessStore;
-  const server = await (startup.shared?.createServer ?? createRaftServer)({ ...options, witnessStore });
+  const claimFile =
+    options.walFiles && (await openClaimFile(options.walFiles.disk, memberDirOf(config.dataDir)));
+  const server = await (startup.shared?.createServer ?? createRaftServer)({
+    ...options,
+    witnessStore,
+    claimFile,
+  });
   shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
   const control = witnessOf(server);
   if (control) registerWitnessMetrics(metrics, control);

@@ -25,11 +25,12 @@ import { type Ready, ReadyBuilder } from "./ready.ts";
 import { applyConfChange, maybeLeaveJoint } from "./reconfigure.ts";
 import { awaitedVoters } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
+import { becomeFollower } from "./roles.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 import { oldestNeededIndex, trimLog } from "./trim-log.ts";
-import { sendGoSolo } from "./witness.ts";
+import { type EmptyTail, emptyTail, sendGoSolo } from "./witness.ts";
 
 /** The reason why a ReadIndex request was rejected. */
 export type ReadRejection = "no leader" | "too many pending reads";
@@ -80,6 +81,9 @@ export class RawNode {
   }
   get commitIndex(): RaftIndex {
     return this.raft.log.committed;
+  }
+  get commitTerm(): Term {
+    return this.raft.log.term(this.raft.log.committed)!;
   }
   get appliedIndex(): RaftIndex {
     return this.raft.log.applied;
@@ -287,6 +291,22 @@ export class RawNode {
   handOver(): void {
     this.prepareToStop();
     sendGoSolo(this.raft);
+  }
+
+  /** Commits the durable entries of `term` and earlier. Only for a log that no other leader will overwrite. */
+  commitThrough(term: Term): void {
+    const { log } = this.raft;
+    log.commitTo(log.findConflict(log.stable, term).index);
+  }
+
+  /** Stops leading or campaigning in this term. */
+  stepDown(): void {
+    becomeFollower(this.raft, this.raft.term, noMember);
+  }
+
+  /** The end of a solo leader's log, if a peer that has the entries up to `sharedIndex` lacks only empty ones. */
+  emptyTail(sharedIndex: RaftIndex): EmptyTail | undefined {
+    return emptyTail(this.raft, sharedIndex);
   }
 
   /** Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore alive. */

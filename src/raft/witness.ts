@@ -4,9 +4,10 @@
  */
 import { ConfChangeType } from "../codec/conf-change.ts";
 import { confChangeOf } from "../codec/conf-change-wire.ts";
+import { EntryType, type LogPosition } from "../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { sameBytes } from "../lib/bytes.ts";
-import { type MemberId, noMember, type Term } from "../lib/ids.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { countVote, hasUnappliedConfChange, hup } from "./election.ts";
 import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower } from "./roles.ts";
@@ -18,17 +19,41 @@ const soloContext = Uint8Array.of(0x53);
 const peerFirstTicks = 3;
 /** Election timeouts for which the peer of a solo leader must keep up. */
 const keepUpTimeouts = 3;
-/**
- * A solo term is a relapse if it starts within this many election timeouts of the previous one's end. The longest wait for the peer
- * must be shorter than about twice that, or a disk that stalls once a minute would keep the leader solo for good.
- */
+/** A solo term is a relapse if it starts within this many election timeouts of the previous one's end. */
 const relapseTimeouts = 30;
-const doublingsMax = 4;
+/** Repeated relapses multiply `keepUpTimeouts` by up to this. */
+const backoffMax = 3;
+const emptyEntriesMax = 16;
 /** Election timeouts for which a candidate waits for the witness. The server rejects the request earlier if it fails. */
 const grantTimeouts = 10;
 
 const peerOf = ({ id, tracker }: Raft): MemberId | undefined =>
   tracker.voterIds().find((each) => each !== id);
+
+/** Rule 6: the member with the lower ID is solo in even terms, and its peer in odd ones. */
+function nextSoloTerm(raft: Raft): Term {
+  const parity = raft.id > (peerOf(raft) ?? raft.id) ? 1 : 0;
+  return (raft.term + (raft.term % 2 === parity ? 2 : 1)) as Term;
+}
+
+/** The end of a log: the terms of the empty entries that follow `after`. */
+export interface EmptyTail {
+  readonly after: LogPosition;
+  readonly terms: readonly Term[];
+}
+
+/** Rule 8. Returns undefined unless this member is solo, and has only empty entries after `sharedIndex` or its peer's log. */
+export function emptyTail(raft: Raft, sharedIndex: number): EmptyTail | undefined {
+  const { log, tracker } = raft;
+  const peer = tracker.progress.get(peerOf(raft) ?? noMember);
+  if (!tracker.isSolo || peer === undefined) return undefined;
+  const from = Math.max(log.first, log.last - emptyEntriesMax + 1);
+  const { entries } = log.entriesFrom(from, Number.MAX_SAFE_INTEGER)!;
+  const last = entries.findLastIndex(({ type, data }) => type !== EntryType.normal || data.length > 0);
+  const index = (from + last) as RaftIndex;
+  if (index > Math.max(sharedIndex, peer.match)) return undefined;
+  return { after: { index, term: log.term(index)! }, terms: entries.slice(last + 1).map(({ term }) => term) };
+}
 
 const mayCampaign = (raft: Raft): boolean =>
   raft.promotable && !raft.isStalled && !hasUnappliedConfChange(raft);
@@ -54,7 +79,7 @@ function sendToWitness(raft: Raft, type: MessageType, term: number): void {
 function requestPreVote(raft: Raft): void {
   if (raft.tracker.isSolo || !mayGoSolo(raft)) return;
   raft.awaitsWitness = true;
-  sendToWitness(raft, MessageType.preVote, raft.term + 1);
+  sendToWitness(raft, MessageType.preVote, nextSoloTerm(raft));
 }
 
 /** Notifies the peer that it need not wait for its timeout, because this member is about to be of no use to it. */
@@ -70,7 +95,7 @@ export function stepWitness(raft: Raft, { type, from, term, reject, context }: M
     requestPreVote(raft);
   else if (from !== raft.tracker.witness) return false;
   else if (type === MessageType.preVoteResp) {
-    if (raft.awaitsWitness && term === raft.term + 1 && mayGoSolo(raft)) campaignSolo(raft);
+    if (raft.awaitsWitness && term === nextSoloTerm(raft) && mayGoSolo(raft)) campaignSolo(raft);
   } else if (raft.role === "candidate") {
     if (reject) becomeFollower(raft, raft.term, noMember);
     else leadSolo(raft);
@@ -80,7 +105,7 @@ export function stepWitness(raft: Raft, { type, from, term, reject, context }: M
 
 /** Rule 1: the peer gets no vote request in this term. */
 function campaignSolo(raft: Raft): void {
-  becomeFollower(raft, raft.term, noMember);
+  becomeFollower(raft, (nextSoloTerm(raft) - 1) as Term, noMember);
   becomeCandidate(raft);
   raft.randomizedElectionTicks = grantTimeouts * raft.config.electionTicks;
   sendToWitness(raft, MessageType.vote, raft.term);
@@ -112,7 +137,7 @@ export function tickWitness(raft: Raft): void {
   if (tracker.isSolo) {
     // Rule 5.
     raft.lastSoloTick = raft.ticks;
-    const backoff = 2 ** Math.min(Math.max(raft.relapses - 2, 0), doublingsMax);
+    const backoff = Math.min(Math.max(raft.relapses - 1, 1), backoffMax);
     if (peer.keptUpTicks < backoff * keepUpTimeouts * electionTicks || !mayCampaign(raft)) return;
     if (raft.leadTransferee !== noMember) return;
     becomeFollower(raft, raft.term, noMember);

@@ -38,7 +38,7 @@ import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
-import { MemberMaintenance, stepDownMsMax } from "./members/member-maintenance.ts";
+import { MemberMaintenance, releaseMsMax, stepDownMsMax } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
 import { publish } from "./members/publisher.ts";
@@ -226,7 +226,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
       await waitAtMost(this.clock, stepDownMsMax, this.#stepDown());
-      if (this.log.leave) await waitAtMost(this.clock, stepDownMsMax, this.log.leave());
+      if (this.log.leave)
+        await waitAtMost(this.clock, this.log.witness ? releaseMsMax : stepDownMsMax, this.log.leave());
     }
     this.#isStopping = true;
     this.corruption.stop();
@@ -239,7 +240,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   }
 
   async #stepDown(): Promise<void> {
-    if (this.isLeader) await this.leases.checkpointAll();
+    if (this.isLeader && !this.log.witness?.canRelease) await this.leases.checkpointAll();
     await this.log.transferLeadership();
   }
 

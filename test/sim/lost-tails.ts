@@ -62,7 +62,7 @@ export class LostTails {
     const isStoreAhead = (member: SimMember) =>
       member.isUp && member.stores!.current.position.appliedIndex > savedIndexes.get(member)!;
     // What a solo leader loses is gone for good, until its peer has an entry of a later term.
-    const soloTerm = cluster.witness?.record?.term;
+    const soloTerm = cluster.witness?.grantedTerm;
     if (soloTerm && !cluster.members.every(({ isUp, node }) => isUp && node!.lastTerm > soloTerm))
       return false;
     const candidates = [...savedIndexes.keys()].filter(isStoreAhead);

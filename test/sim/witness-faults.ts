@@ -8,9 +8,9 @@ import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import { healthyLink, type SimWitness } from "./world/sim-witness.ts";
 
-const commonKinds = ["outage", "link failure", "witness cut off", "bad witness link"] as const;
+const commonKinds = ["outage", "shutdown", "link failure", "witness cut off", "bad witness link"] as const;
 /** A member that is left alone with a witness needs the record, so these two sets are not mixed. */
-const staticKinds = ["record deleted"] as const;
+const staticKinds = ["record deleted", "store restored"] as const;
 const autoKinds = ["member removed", "lost disk"] as const;
 export type WitnessFaultKind = (typeof commonKinds | typeof staticKinds | typeof autoKinds)[number];
 
@@ -21,6 +21,7 @@ export class WitnessFaults {
   readonly #faults: Faults;
   readonly #random: Prng;
   readonly #kinds: readonly WitnessFaultKind[];
+  #backup: SimWitness["stored"];
 
   constructor(
     cluster: SimCluster,
@@ -79,6 +80,18 @@ export class WitnessFaults {
       case "outage":
         victim.crash("power");
         later(() => victim.start());
+        return true;
+      case "shutdown":
+        for (const [at, member] of [victim, other].entries()) {
+          const stop = () => void (member.isUp && !member.isStopping && member.stop());
+          events.after(at * random.below(1_000), stop);
+          later(() => member.start());
+          events.after(8_000, () => member.start());
+        }
+        return true;
+      case "store restored":
+        [witness.stored, this.#backup] = [this.#backup, witness.stored];
+        witness.storeId += "'";
         return true;
       case "link failure":
         this.#cut(victim, other);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { planOf } from "./faults.ts";
+import { lies, runWithLie } from "./lying-witness.ts";
 import { Simulation } from "./simulation.ts";
 import { witnessBugs } from "./witness-bugs.ts";
 
@@ -14,6 +15,21 @@ describe("a simulated pair with a witness", () => {
     it(`upholds the guarantees${isAuto ? " with `auto`" : ""}`, { timeout }, async () => {
       const { elections } = await new Simulation({ seed: 1, hasWitness: true, isAuto }).run();
       assert.ok(elections > 2);
+    });
+  }
+
+  for (const lie of [undefined, ...lies]) {
+    it(lie ? `ends every split brain of a witness that ${lie}` : "reports no split brain without a lie", {
+      timeout,
+    }, async () => {
+      let splits = 0;
+      for (let seed = 1; seed <= 6; seed++) {
+        const isSplit = await runWithLie(seed, lie).catch((cause: unknown) => {
+          throw new Error(`seed ${seed}`, { cause });
+        });
+        if (isSplit) splits++;
+      }
+      assert.equal(splits > 0, lie !== undefined);
     });
   }
 

@@ -190,8 +190,8 @@ async function buildStore(
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
     const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
-    // The new cluster takes over the witness's location only if it has removed the witness whose record is there.
-    const witness = replay.witnessId === undefined ? [] : [removedRow(replay.witnessId)];
+    // A cluster retires the record of a witness that it has removed. After any other restore, the original may still be running.
+    const witness = source.replaced && replay.witnessId !== undefined ? [removedRow(replay.witnessId)] : [];
     // Alarms describe the old members' disks, and would make the new cluster reject requests.
     const alarms = [...rowsOf(backend, alarmBucket)].map(({ key }) => ({
       bucket: alarmBucket,

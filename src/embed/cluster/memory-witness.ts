@@ -13,7 +13,11 @@ export class MemoryWitness {
     return {
       displayName: "memory",
       read: () =>
-        call(() => (this.#value === undefined ? undefined : { value: this.#value, version: this.#value })),
+        call(() =>
+          this.#value === undefined
+            ? undefined
+            : { value: this.#value, version: this.#value, storeId: "memory" },
+        ),
       swap: (version, value) =>
         call(() => {
           if (version !== this.#value) return false;

@@ -30,10 +30,13 @@ export async function etcdConnector(config: Config, url: WitnessUrl): Promise<Co
     });
     return {
       async read(signal) {
-        const [kv] = (await client.unary(range, { key }, request(signal))).kvs;
+        const { kvs, header } = await client.unary(range, { key }, request(signal));
+        const [kv] = kvs;
         // Unlike a revision, the value still identifies the record after the server was restored from a backup.
         const value = kv && Buffer.from(kv.value).toString("latin1");
-        return value === undefined ? undefined : { value, version: value };
+        return value === undefined
+          ? undefined
+          : { value, version: value, storeId: header!.cluster_id.toString(16) };
       },
       async swap(version, value, signal) {
         const { VALUE, CREATE } = Compare_CompareTarget;

@@ -15,14 +15,17 @@ export type Connect = (signal: AbortSignal) => Promise<WitnessConnection>;
 /** Long enough for the read and the write of one election to share a connection. */
 const idleMs = 3_000;
 
-/** Calls must not overlap. */
+/** Calls may overlap only while there is a connection, that is, directly after a call that has succeeded. */
 export class OnDemandStore implements WitnessStore {
   readonly displayName: string;
+  readonly mayRace: boolean;
   readonly #connect: Connect;
   #connection: WitnessConnection | undefined;
+  #calls = 0;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(displayName: string, connect: Connect) {
+  constructor(displayName: string, connect: Connect, mayRace: boolean) {
+    this.mayRace = mayRace;
     this.displayName = displayName;
     this.#connect = connect;
   }
@@ -34,6 +37,7 @@ export class OnDemandStore implements WitnessStore {
 
   async #use<T>(signal: AbortSignal, call: (connection: WitnessConnection) => Promise<T>): Promise<T> {
     clearTimeout(this.#idleTimer);
+    this.#calls++;
     try {
       this.#connection ??= await this.#connect(signal);
       // The AWS SDK ignores the signal while it fetches credentials.
@@ -41,11 +45,13 @@ export class OnDemandStore implements WitnessStore {
         call(this.#connection),
         aborted(signal).then(() => Promise.reject(signal.reason)),
       ]);
-      this.#idleTimer = setTimeout(() => this.close(), idleMs);
+      if (this.#calls === 1) this.#idleTimer = setTimeout(() => this.close(), idleMs);
       return result;
     } catch (error) {
       this.close();
       throw new Error(signal.aborted ? "no response in time" : messageOf(error));
+    } finally {
+      this.#calls--;
     }
   }
 

@@ -6,8 +6,8 @@ import type { WitnessUrl } from "../../config/witness-url.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Connect, WitnessConnection } from "./on-demand-store.ts";
 
-/** A record has less than 100 bytes. The limit keeps a mistyped key from downloading a large object. */
-const recordBytesMax = 1_024;
+/** A record has less than 600 bytes, and there are at most 8. The limit keeps a mistyped key from downloading a large object. */
+const recordBytesMax = 8_192;
 
 /** @throws Error if the AWS settings are invalid. Sends no request. */
 export async function s3Connector({ hosts: [Bucket], key: Key }: WitnessUrl): Promise<Connect> {
@@ -27,7 +27,7 @@ export async function s3Connector({ hosts: [Bucket], key: Key }: WitnessUrl): Pr
         if (ContentLength > recordBytesMax)
           throw new Error("the object is not a witness's record: choose an unused key");
         if (!ETag) throw new Error("the server sent no ETag, which conditional writes need");
-        return { value: await Body!.transformToString(), version: ETag };
+        return { value: await Body!.transformToString(), version: ETag, storeId: Bucket! };
       } catch (error) {
         return codeOf(error) === "NoSuchKey" ? undefined : fail(error);
       }

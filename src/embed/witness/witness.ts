@@ -1,8 +1,11 @@
 /** `--witness`: opens the store and exports the metrics. The clients are loaded only for a member that uses them. */
 import type { Config } from "../../config/config.ts";
 import { parseWitnessUrl } from "../../config/witness-url.ts";
+import { type Disk, replaceFile } from "../../lib/disk.ts";
 import type { Metrics } from "../../lib/metrics.ts";
-import type { WitnessControl } from "../../replication/raft/witness/store.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import { type ClaimFile, parseClaim, type WitnessControl } from "../../replication/raft/witness/store.ts";
+import { names } from "../../server/datadir/layout.ts";
 import { OnDemandStore } from "./on-demand-store.ts";
 
 /** Sends no request. Rejects if a file or the AWS settings are invalid. */
@@ -11,7 +14,16 @@ export async function openWitnessStore(config: Config): Promise<OnDemandStore> {
   const connect = url.isS3
     ? await (await import("./s3-store.ts")).s3Connector(url)
     : await (await import("./etcd-store.ts")).etcdConnector(config, url);
-  return new OnDemandStore(config.witness, connect);
+  return new OnDemandStore(config.witness, connect, url.isS3);
+}
+
+/** A corrupt file counts as missing. */
+export async function openClaimFile(disk: Disk, memberDir: string): Promise<ClaimFile> {
+  const { value } = await readState(disk, `${memberDir}/${names.soloClaim}`, parseClaim);
+  return {
+    initial: value,
+    save: (claim) => replaceFile(disk, memberDir, names.soloClaim, JSON.stringify(claim)),
+  };
 }
 
 export function registerWitnessMetrics(metrics: Metrics, witness: Pick<WitnessControl, "status">): void {

@@ -39,7 +39,7 @@ import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
 import { replayAll } from "./replay.ts";
-import { deleteRecord } from "./witness/witness.ts";
+import { retireRecord } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
@@ -368,7 +368,7 @@ async function removePeers({ wal, contents, state }: Loaded, options: RaftBootst
   await options.onForce?.("forcing");
   // Otherwise the witness could elect the former peer too.
   const witnessId = [...membersAfter(confState, entries).voters].find(isWitnessId);
-  if (witnessId !== undefined) await deleteRecord(options, witnessId);
+  if (witnessId !== undefined) await retireRecord(options, witnessId);
   const applied = options.stores.current.position.appliedIndex;
   const agedLeases = finish(lessor.listCheckpointed());
   const forced = forceNewCluster({

@@ -16,7 +16,7 @@ import type {
   JoinResponse,
   MembershipAudit,
 } from "./auto/protocol.ts";
-import type { WitnessStatus, WitnessStore } from "./witness/store.ts";
+import type { ClaimFile, WitnessStatus, WitnessStore } from "./witness/store.ts";
 
 export interface RaftSettings extends Timing {
   readonly name: string;
@@ -47,6 +47,8 @@ export interface RaftEnvironment {
   readonly audit?: MembershipAudit | undefined;
   /** `--witness`. The caller closes it after the log has stopped. */
   readonly witnessStore?: WitnessStore | undefined;
+  /** Undefined for a member without a data directory. */
+  readonly claimFile?: ClaimFile | undefined;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
 }

@@ -105,7 +105,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     });
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
     this.snapshotSpace = new SnapshotSpace(options);
-    this.#recovery = new RecoveryStatus({ ...options, revision: () => machine.storage.store.revision });
+    const revision = () => machine.storage.store.revision;
+    this.#recovery = new RecoveryStatus({ ...options, revision });
     this.#transfer = new LeaderTransfer({ ...shared, loop });
     this.#departure = new Departure({
       ...shared,
@@ -126,7 +127,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
         void this.#transfer.onWalStalled(ownMs, followersMs, timeoutMs),
     });
     const leaderCalls = this.#leaderCalls;
-    const witness = new Witness({ ...shared, loop, changes: () => this.reconfiguration });
+    const witness = new Witness({ ...shared, loop, revision, changes: () => this.reconfiguration });
     this.witness = witness;
     const departure = this.#departure;
     this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, witness, departure });
@@ -237,7 +238,12 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   get #cannotRead(): boolean {
     const { diskSpace, settings } = this.#options;
     const isFull = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
-    return isFull || this.#recovery.isBlocked || this.snapshotSpace.problem !== undefined;
+    return (
+      isFull ||
+      this.witness.claims.hasYielded ||
+      this.#recovery.isBlocked ||
+      this.snapshotSpace.problem !== undefined
+    );
   }
 
   start(): void {
@@ -322,7 +328,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   /** Handles a Raft message other than MsgSnap. */
   receive(message: Message): void {
     if (message.to !== this.#cluster.localId || message.type === MessageType.snap) return;
-    if (!this.isRemoved(message.from)) this.#loop.receive(message);
+    if (!this.isRemoved(message.from) && this.witness.claims.admits(message)) this.#loop.receive(message);
   }
 
   /**
@@ -330,6 +336,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
    * be used.
    */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void> {
+    if (!this.witness.claims.admits(snapshot.message))
+      return Promise.reject(new Error("this member has led alone, and the sender may lack its writes"));
     return this.#isStopped ? Promise.reject(errors.stopped()) : this.#receiver.receive(snapshot);
   }
 
@@ -449,6 +457,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
         rejections.isRejected(entry.index) ? { ...entry, data: noBytes } : entry;
       messages = messages.map((message) => ({ ...message, entries: message.entries.map(asApplied) }));
     }
+    messages = this.witness.claims.attachTo(messages);
     if (!messages.some(bypassesStreams)) {
       peers.send(messages);
       return;

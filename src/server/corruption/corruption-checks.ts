@@ -42,7 +42,7 @@ export interface CorruptionChecksOptions {
     readonly isStoreCache?: boolean | undefined;
   };
   readonly machine: StateMachine;
-  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex">;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex" | "witness">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -72,7 +72,9 @@ export class CorruptionChecks {
       timeoutMs: requestTimeoutMs(settings),
       hashNow: () => machine.scheduler.toPromise(machine.storage.store.hashByRevision(0)),
       compactionHashes: () => machine.storage.hashes.latestFirst(),
-      fetchPeerHashes: (revision) => fetchPeerHashes({ cluster, peers, logger: log }, revision),
+      // A CORRUPT alarm would also stop the member that continues after a split brain.
+      fetchPeerHashes: async (revision) =>
+        options.log.witness?.hasSplitBrain ? [] : fetchPeerHashes({ cluster, peers, logger: log }, revision),
       linearize: () => linearize(options.log),
       raiseAlarm: (id) => this.#raise(id),
     };

@@ -48,6 +48,7 @@ export const layout = {
   walId: ["owner", "log", "identity"],
   bootstrapRecord: ["bootstrap.json", "member", "identity"],
   historyRecord: ["history.json", "member", "identity"],
+  soloClaim: ["solo.json", "member", "identity"],
   checkpoint: ["backup-checkpoint", "member", "identity"],
   recoveryPoints: ["backup-moments", "member", "identity"],
   sharedLogMarker: ["shared-log.json", "member", "identity"],

@@ -33,6 +33,8 @@ export interface MemberMaintenanceOptions {
 
 /** How long a shutdown or a leadership transfer waits for each step that needs a peer. */
 export const stepDownMsMax = 1_000;
+/** The same for releasing a witness, which takes a new connection over the uplink. */
+export const releaseMsMax = 5_000;
 
 export class MemberMaintenance {
   readonly #options: MemberMaintenanceOptions;

@@ -1,89 +1,11 @@
 /** Two members and a witness that is 50 ms away, with default timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RaftServer } from "../../../src/server/raft-server.ts";
 import { bytesOf } from "../clients/workload.ts";
-import { SimCluster, urlOf } from "../world/sim-cluster.ts";
+import { type SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { healthyLink } from "../world/sim-witness.ts";
-import { ClusterClient } from "./cluster-client.ts";
-
-const logOf = (member: SimMember) => (member.server as RaftServer).log;
-const witnessOf = (member: SimMember) => logOf(member).witness;
-const stall = ({ diskSpeed }: SimMember, ms: number) => Object.assign(diskSpeed, { minMs: ms, maxMs: ms });
-
-class Pair {
-  readonly logs: string[] = [];
-  readonly cluster: SimCluster;
-  readonly client: ClusterClient;
-
-  constructor(seed = 1, isAuto = false) {
-    this.cluster = new SimCluster({
-      seed,
-      size: 2,
-      isAuto,
-      hasWitness: true,
-      log: (line) => this.logs.push(line),
-    });
-    this.client = new ClusterClient(this.cluster);
-  }
-
-  /** Waits until either member could take over. */
-  async redundant() {
-    const { cluster } = this;
-    const isReady = (member: SimMember) =>
-      member.isUp && witnessOf(member).status.canTakeOver && !member.node!.isSolo;
-    await cluster.until(
-      "redundancy",
-      () => cluster.members.every(isReady) && cluster.leader !== undefined,
-      60_000,
-    );
-    await cluster.run(500);
-    const leader = cluster.leader!;
-    return { leader, follower: cluster.members.find((member) => member !== leader)! };
-  }
-
-  /** The time until one of the puts that are sent every 100 ms succeeds. */
-  async pauseMs(through: SimMember): Promise<number> {
-    const { events } = this.cluster;
-    const startMs = events.nowMs;
-    let endMs: number | undefined;
-    while (endMs === undefined && events.nowMs < startMs + 10_000) {
-      void this.client.network.call(through, "/etcdserverpb.KV/Put", putOfK).then(({ kind }) => {
-        if (kind === "response") endMs ??= events.nowMs;
-      });
-      await this.cluster.run(100);
-    }
-    return (endMs ?? Number.POSITIVE_INFINITY) - startMs;
-  }
-
-  assertLogged(pattern: RegExp): void {
-    assert.ok(
-      this.logs.some((line) => pattern.test(line)),
-      `not logged: ${pattern}`,
-    );
-  }
-}
-
-const putOfK = Uint8Array.of(0x0a, 1, 0x6b);
-
-async function started(seed = 1, isAuto = false) {
-  const pair = new Pair(seed, isAuto);
-  const { cluster, client } = pair;
-  cluster.startAll();
-  const roles = await pair.redundant();
-  await client.put(roles.leader, "a", "1");
-  return { pair, cluster, client, witness: cluster.witness!, ...roles };
-}
-
-/** The follower has died, and only the leader has `a=2`. */
-async function solo(isAuto = false) {
-  const world = await started(1, isAuto);
-  world.follower.crash("power");
-  await world.pair.pauseMs(world.leader);
-  await world.client.put(world.leader, "a", "2");
-  return world;
-}
+import { logOf, Pair, solo, stall, started, witnessOf } from "./pair.ts";
 
 const failures: Record<string, (victim: SimMember, other: SimMember, cluster: SimCluster) => void> = {
   "loses power": (victim) => victim.crash("power"),
@@ -156,6 +78,7 @@ describe("a pair with a witness", () => {
       await cluster.run(7_000);
     }
     assert.ok(leader.node!.term - term <= 10, `${leader.node!.term - term} elections`);
+    await cluster.until("redundancy", () => witnessOf(follower).status.canTakeOver, 10_000);
   });
 
   it("fails over through a witness that is slower than the election timeout", async () => {
@@ -259,15 +182,16 @@ describe("a pair with a witness", () => {
   });
 
   it("does not elect the former holder after --force-new-cluster on its peer", async () => {
-    const { pair, cluster, client, witness, leader, follower } = await solo();
+    const { pair, cluster, client, leader, follower } = await solo();
     leader.crash("power");
     follower.forcesNewCluster = true;
     follower.start();
     await pair.pauseMs(follower);
     assert.equal(await client.get(follower, "a"), "1");
-    assert.deepEqual([witness.record, follower.node!.confState.voters], [undefined, [follower.id]]);
+    assert.deepEqual(follower.node!.confState.voters, [follower.id]);
     cluster.network.cut(leader, follower);
     leader.start();
+    await cluster.run(15_000);
     assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
   });
 
@@ -278,23 +202,95 @@ describe("a pair with a witness", () => {
     witness.stored = undefined;
     follower.start();
     assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
-    pair.assertLogged(/record was deleted or overwritten/);
+    pair.assertLogged(/record was deleted/);
     leader.start();
     await pair.redundant();
     assert.notEqual(cluster.witness!.record!.id, id);
     assert.equal(await client.get(follower, "a"), "2");
   });
 
-  it("offers a solo leader without a record a way out that needs no forced start", async () => {
-    const { pair, cluster, client, witness, leader, follower } = await solo();
-    witness.stored = undefined;
-    assert.match((await client.wait(witnessOf(leader).inspectHere())).problem!, /member remove/);
-    await client.call(leader, "memberRemove", { ID: follower.id! });
-    await cluster.run(2_000);
+  for (const isNoticed of [true, false]) {
+    it(`restarts a solo leader that has ${isNoticed ? "" : "not "}noticed the loss of its record`, async () => {
+      const { pair, cluster, client, witness, leader, follower } = await solo();
+      const { id } = witness.record!;
+      witness.stored = undefined;
+      if (isNoticed) await client.wait(witnessOf(leader).inspectHere());
+      await cluster.run(1_000);
+      leader.crash("power");
+      leader.start();
+      if (!isNoticed) await cluster.run(10_000);
+      assert.ok((await pair.pauseMs(leader)) < 3_000);
+      follower.start();
+      await cluster.until("a new witness", () => cluster.witness!.record?.id !== id);
+      await pair.redundant();
+    });
+  }
+
+  it("does not elect a stale member from a restored store", async () => {
+    const { pair, cluster, witness, leader, follower } = await started();
+    const { stored } = witness;
+    follower.crash("power");
+    await pair.pauseMs(leader);
     leader.crash("power");
-    leader.start();
-    assert.ok((await pair.pauseMs(leader)) < 3_000);
+    Object.assign(witness, { stored, storeId: "restored" });
+    follower.start();
+    await cluster.run(10_000);
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
   });
+
+  for (const gapMs of [0, 30, 300, 3_000]) {
+    for (const role of ["leader", "follower"] as const) {
+      it(`starts the ${role} alone after it was shut down ${gapMs} ms before its peer`, async () => {
+        const { pair, cluster, client, leader, follower } = await started();
+        const [first, second] = role === "leader" ? [leader, follower] : [follower, leader];
+        await client.call(leader, "grant", { ID: 5n, TTL: 600n });
+        await cluster.run(2_000);
+        await client.wait(first.stop());
+        await cluster.run(gapMs);
+        if (gapMs > 100) assert.equal(await client.get(second, "a"), "1");
+        await client.wait(second.stop());
+        first.start();
+        await cluster.run(12_000);
+        await client.put(first, "a", "2");
+        second.start();
+        await pair.redundant();
+        assert.equal(await client.get(second, "a"), "2");
+      });
+    }
+  }
+
+  it("does not start the stale member after its peer has written and shut down", async () => {
+    const { pair, cluster, client, leader, follower } = await solo();
+    await client.wait(leader.stop());
+    follower.start();
+    await cluster.run(10_000);
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
+  });
+
+  for (const cause of ["the follower flaps", "the leader changes"]) {
+    it(`expires only the abandoned lease while ${cause}`, async () => {
+      const { cluster, client, follower } = await started();
+      for (const ID of [5n, 6n]) {
+        await client.call(cluster.leader!, "grant", { ID, TTL: 20n });
+        await client.call(cluster.leader!, "put", { key: bytesOf(`${ID}`), value: bytesOf("1"), lease: ID });
+      }
+      const startMs = cluster.events.nowMs;
+      while (await client.get(cluster.leader!, "5")) {
+        assert.ok(cluster.events.nowMs - startMs < 50_000, "the lease is still alive");
+        assert.equal(await client.keepAlive(cluster.leader!, 6n), 20);
+        const next = cluster.members.find((member) => member !== cluster.leader)!;
+        if (cause === "the leader changes")
+          await client.wait(logOf(cluster.leader!).transferLeadership(next.id!));
+        else if (!cluster.leader!.node!.isSolo) follower.clock!.freeze();
+        await cluster.run(1_500);
+        follower.clock!.thaw();
+        await cluster.run(1_000);
+        await cluster.until("a leader", () => cluster.leader !== undefined);
+      }
+      assert.ok(cluster.events.nowMs - startMs >= 20_000);
+      assert.equal(await client.get(cluster.leader!, "6"), "1");
+    });
+  }
 
   it("deletes a record that was rolled back", async () => {
     const { pair, client, witness, leader, follower } = await started();
@@ -303,29 +299,26 @@ describe("a pair with a witness", () => {
     await pair.pauseMs(leader);
     witness.stored = stored;
     await client.wait(witnessOf(leader).inspect());
-    assert.equal(witness.stored, undefined);
+    assert.notEqual(witness.stored, stored);
     follower.start();
     await pair.redundant();
   });
 
-  it("does not take its location back from a cluster with the same member IDs", async () => {
-    const { cluster, client, witness, leader } = await started();
-    const stored = { value: JSON.stringify({ ...witness.record, id: "1" }), version: "x" };
-    witness.stored = stored;
+  it("shares its location with another cluster that has the same member IDs", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await started();
+    const foreign = { ...witness.record, id: "1" };
+    witness.stored = { value: JSON.stringify(foreign), version: "x" };
     await client.wait(witnessOf(leader).inspect());
     await cluster.run(5_000);
-    assert.equal(witness.stored, stored);
-    assert.match(witnessOf(leader).status.problem!, /belongs to another cluster/);
+    leader.crash("power");
+    assert.ok((await pair.pauseMs(follower)) < 2_000);
+    assert.deepEqual(JSON.parse(witness.stored.value).others, [foreign]);
   });
 
   const obstacles: [RegExp, (cluster: SimCluster) => void][] = [
     [/ignores conditional writes/, ({ witness }) => Object.assign(witness!, { ignoresConditions: true })],
     [/--witness/, ({ witness, members }) => witness!.unconfigured.add(members[0]!)],
-    [
-      /belongs to another cluster/,
-      ({ witness }) =>
-        Object.assign(witness!, { stored: { value: '{"id":"1","term":0,"holder":"2"}', version: "x" } }),
-    ],
+    [/two concurrent conditional writes/, ({ witness }) => Object.assign(witness!, { raceMs: 5 })],
     [
       /holds other data/,
       ({ witness }) => Object.assign(witness!, { stored: { value: "null", version: "x" } }),

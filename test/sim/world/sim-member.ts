@@ -7,6 +7,7 @@ import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
 import { createRoutes } from "../../../src/api/grpc/services.ts";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
 import type { SharedServer } from "../../../src/embed/shared-server.ts";
+import { openClaimFile } from "../../../src/embed/witness/witness.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import type { Logger } from "../../../src/lib/logger.ts";
@@ -385,6 +386,7 @@ export class SimMember implements Station {
       initialClusterToken: "sim",
       forceNewCluster: this.forcesNewCluster,
       witnessStore: this.witness?.storeOf(this),
+      claimFile: this.witness && (await openClaimFile(disk, walDir)),
       bootstrapTimeoutMs: 1000,
       finder: {
         cluster: (urls) => this.#findCluster(urls),

@@ -1,5 +1,6 @@
 /** The witness's store. A request can be lost, take effect long after its sender has timed out or died, or lose its response. */
 import type { Prng } from "../../../src/lib/prng.ts";
+import { finalTerm } from "../../../src/replication/raft/witness/register.ts";
 import type { Versioned, WitnessRecord, WitnessStore } from "../../../src/replication/raft/witness/store.ts";
 import type { Events } from "./events.ts";
 import type { SimMember } from "./sim-member.ts";
@@ -7,11 +8,21 @@ import type { SimMember } from "./sim-member.ts";
 /** `lost` and `late` are fractions of the requests and of the responses. */
 export const healthyLink = { oneWayMs: 25, lost: 0, late: 0, lateMs: 8_000 };
 
+type Stored = Omit<Versioned, "storeId"> | undefined;
+
 export class SimWitness {
   readonly #events: Events;
   readonly #random: Prng;
   #writes = 0;
-  stored: Versioned | undefined;
+  stored: Stored;
+  /** Changes when the store is restored from its backup. */
+  storeId = "hub";
+  /** Members that use a copy of the store, with the same ID. */
+  readonly copies = new Map<SimMember, { stored: Stored }>();
+  /** The time between the check of a condition and the write, during which another write can pass the check. */
+  raceMs = 0;
+  /** Whether writes are acknowledged and dropped. */
+  forgets = false;
   link = healthyLink;
   /** Members whose requests get no response. */
   readonly cutOff = new Set<SimMember>();
@@ -20,6 +31,8 @@ export class SimWitness {
   ignoresConditions = false;
   isFull = false;
   requests = 0;
+  /** The latest term that was granted, also if the record has been lost since. */
+  grantedTerm = 0;
 
   constructor(events: Events, random: Prng) {
     this.#events = events;
@@ -34,29 +47,43 @@ export class SimWitness {
   storeOf(member: SimMember): WitnessStore | undefined {
     if (this.unconfigured.has(member)) return undefined;
     const clock = member.clock!;
-    const request = <T>(signal: AbortSignal, run: () => T) =>
+    const request = <T>(signal: AbortSignal, run: () => T, durationMs = 0) =>
       new Promise<T>((resolve, reject) => {
         this.requests++;
         signal.addEventListener("abort", () => reject(signal.reason));
         this.#carry(member, () => {
           const result = run();
-          this.#carry(member, () => clock.run(() => resolve(result)));
+          const respond = () => this.#carry(member, () => clock.run(() => resolve(result)));
+          if (durationMs > 0) this.#events.after(durationMs, respond);
+          else respond();
         });
       });
+    const copy = () => this.copies.get(member) ?? this;
     return {
       displayName: "sim://witness",
-      read: (signal) => request(signal, () => this.stored),
+      mayRace: this.raceMs > 0,
+      read: (signal) => request(signal, () => copy().stored && { ...copy().stored!, storeId: this.storeId }),
       swap: (version, value, signal) =>
         this.isFull
           ? Promise.reject(new Error("database space exceeded"))
-          : request(signal, () => {
-              if (version !== this.stored?.version && !this.ignoresConditions) return false;
-              this.stored = { value, version: String(++this.#writes) };
-              return true;
-            }),
+          : request(
+              signal,
+              () => {
+                if (version !== copy().stored?.version && !this.ignoresConditions) return false;
+                const { term } = JSON.parse(value) as WitnessRecord;
+                if (term !== finalTerm) this.grantedTerm = Math.max(this.grantedTerm, term);
+                const write = () => {
+                  copy().stored = { value, version: String(++this.#writes) };
+                };
+                if (this.raceMs > 0) this.#events.after(this.raceMs, write);
+                else if (!this.forgets) write();
+                return true;
+              },
+              this.raceMs,
+            ),
       delete: (signal) =>
         request(signal, () => {
-          this.stored = undefined;
+          if (!this.forgets) copy().stored = undefined;
         }),
     };
   }

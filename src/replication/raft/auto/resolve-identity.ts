@@ -254,7 +254,8 @@ function withoutLeader(peers: readonly JoinedPeer[]): LogFields {
   return {
     why:
       "the cluster has no leader: too many of its members are down or have lost their disks. Start the members that have data. " +
-      `If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file)`,
+      `If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file). ` +
+      "With --backup-to, it then takes the writes that it lacks from the backup, or logs how to",
     "cluster-id": formatId(latest.status.clusterId),
     "members-with-data": peers.map(({ name }) => name),
   };

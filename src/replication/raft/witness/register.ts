@@ -2,7 +2,13 @@
 import { toError } from "../../../lib/caught.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import type { WitnessRecord, WitnessStore } from "./store.ts";
+import {
+  formatRecords,
+  parseRecords,
+  type Versioned,
+  type WitnessRecord,
+  type WitnessStore,
+} from "./store.ts";
 
 export const timeoutMs = 5_000;
 /** Applies after a request that took longer than that. A new connection takes five round trips, of seconds each on a congested link. */
@@ -11,120 +17,204 @@ const longTimeoutMs = 15_000;
 const noVersion = `"${"0".repeat(32)}"`;
 const ignoresConditions =
   "its store ignores conditional writes, so it could elect both members: use etcd, etclite, or an S3 server that supports If-Match";
+const racesConditions =
+  "its store lets two concurrent conditional writes succeed, so it could elect both members: upgrade it or use another, and restart both members";
+/** A server whose condition is not atomic has two winners in about 7 of 10 rounds. */
+const raceRounds = 10;
+const racers = 4;
+/** Records at one location. The one that was written least recently is evicted. */
+const recordsMax = 8;
+/** A record of this term grants nothing. */
+export const finalTerm = Number.MAX_SAFE_INTEGER;
 
 /** A request for a vote. `id` is the witness that the candidate's configuration names, and `holder` is the candidate. */
 export interface Ballot extends WitnessRecord {
-  /** The term of the candidate's last entry. */
+  /** The candidate's last entry. */
   readonly lastTerm: number;
+  readonly lastIndex: number;
 }
 
-function parseRecord(value: string): WitnessRecord | undefined {
-  try {
-    const { id, term, holder } = JSON.parse(value) as WitnessRecord;
-    const isId = (text: unknown) => typeof text === "string" && /^[0-9a-f]{1,16}$/.test(text);
-    return isId(id) && isId(holder) && Number.isSafeInteger(term) ? { id, term, holder } : undefined;
-  } catch {
-    return undefined;
-  }
+export interface RegisterOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random64: () => bigint;
 }
 
 export class WitnessRegister {
   readonly #store: WitnessStore;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #version: string | undefined;
+  readonly #random64: () => bigint;
+  #stored: Versioned | undefined;
+  /** Includes those that count as missing. */
+  #all: readonly WitnessRecord[] = [];
+  /** Why the store is unfit. It is not tested again, because it would pass by chance in the end. */
+  #defect: string | undefined;
   #tail: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<void> | undefined;
   #nextProbedId: string | undefined;
   #timeoutMs = timeoutMs;
-  /** As of the latest request that succeeded. */
-  record: WitnessRecord | undefined;
   /** Why the latest request failed; undefined if it succeeded. */
   error: string | undefined = "it has not responded yet";
 
-  constructor(store: WitnessStore, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor(store: WitnessStore, { clock, logger, random64 }: RegisterOptions) {
+    this.#random64 = random64;
     this.#store = store;
     this.#clock = clock;
     this.#logger = logger;
   }
 
+  /** As of the latest request that succeeded, the latest first. */
+  get records(): WitnessRecord[] {
+    return this.#all.filter(({ store }) => store === undefined || store === this.#stored?.storeId);
+  }
+
+  find(id: string | undefined): WitnessRecord | undefined {
+    return this.records.find((record) => record.id === id);
+  }
+
   /** Rule 2 of src/raft/DESIGN.md, on the record as last seen. A missing record grants nothing. */
-  allows({ id, term, holder, lastTerm }: Ballot): boolean {
-    const { record } = this;
-    return record?.id === id && term > record.term && (holder === record.holder || lastTerm > record.term);
+  allows({ id, term, holder, lastTerm, lastIndex }: Ballot): boolean {
+    const record = this.find(id);
+    if (record === undefined || term <= record.term) return false;
+    if (holder === record.holder || lastTerm > record.term) return true;
+    const { released } = record;
+    return (
+      released !== undefined &&
+      lastTerm === record.term &&
+      lastIndex === released.after.index + released.terms.length
+    );
   }
 
   /** Resolves with whether the witness has durably granted the ballot. Call `read` before. Never rejects. */
   async grant(ballot: Ballot): Promise<boolean> {
     const { id, term, holder } = ballot;
-    return this.allows(ballot) && this.#swap(this.#version, { id, term, holder }).catch(() => false);
+    return (
+      this.allows(ballot) &&
+      this.write({ ...this.find(id)!, term, holder, released: undefined }).catch(() => false)
+    );
+  }
+
+  /** Resolves with false if the location has changed since the latest `read`. */
+  write(record: WitnessRecord): Promise<boolean> {
+    const [version, records] = [this.#stored?.version, this.#with(record)];
+    return this.#request((signal) => this.#swap(version, records, signal));
   }
 
   /**
-   * Updates `record` and `error`. If the record is `probedId`'s, also sends a write whose condition must fail, which reveals a store
-   * that is full or read-only before a vote needs it. Callers that wait for the same request share it. Never rejects.
+   * Updates `records` and `error`. If there is a record of `probedId`, also sends a write whose condition must fail, which reveals a
+   * store that is full or read-only before a vote needs it. Callers that wait for the same request share it. Never rejects.
    */
   read(probedId?: string): Promise<void> {
     this.#nextProbedId ??= probedId;
     this.#nextRead ??= this.#request(async (signal) => {
       const id = this.#nextProbedId;
       this.#nextRead = this.#nextProbedId = undefined;
-      const stored = await this.#store.read(signal);
-      const record = stored && parseRecord(stored.value);
-      if (stored && !record) throw new Error("it holds other data: choose a location that is not in use");
-      if (record && record.id === this.record?.id && record.term < this.record.term) {
-        // It could elect a stale member.
-        this.#logger.error("the witness's store was rolled back; deleting its record", {
-          term: record.term,
-          "expected-term": this.record.term,
-          remedy:
-            "run both members, which then create a new record. After restoring that store, delete all its records",
-        });
-        return this.#delete(signal);
-      }
-      [this.record, this.#version] = [record, stored?.version];
-      if (record === undefined || record.id !== id) return;
-      // Should it be written, this record grants nothing.
-      if (await this.#store.swap(noVersion, JSON.stringify({ ...record, id: "0" }), signal))
+      await this.#read(signal);
+      const record = this.find(id);
+      if (record === undefined) return;
+      // A record that is in use must not be evicted.
+      if (this.#all.indexOf(record) >= recordsMax / 2)
+        await this.#swap(this.#stored!.version, this.#with(record), signal);
+      else if (await this.#swap(noVersion, this.#with(this.#placeholder(record)), signal))
         throw new Error(ignoresConditions);
     }).catch(() => {});
     return this.#nextRead;
   }
 
   /**
-   * Replaces the record as last read with a new one, in three writes of which the last is stale and must fail.
-   * @throws Error if the store fails, or ignores the condition.
+   * Writes `record` in place of a placeholder that grants nothing. A write on the condition that there is no record could arrive
+   * after the next deletion, and roll the witness back.
+   * @param isValid Called once the placeholder is stored.
+   * @throws Error if the store fails, or another writer interferes.
    */
-  async create(newRecord: () => WitnessRecord): Promise<WitnessRecord> {
-    const write = async () => {
-      const [version, record] = [this.#version, newRecord()];
-      if (!(await this.#swap(version, record))) throw new Error("its record was changed by another writer");
-      await this.read();
-      return { version, record };
-    };
-    await write();
-    const { version: stale, record } = await write();
-    if (!(await this.#swap(stale, newRecord()))) return record;
-    await this.delete();
-    throw new Error(ignoresConditions);
+  async create(record: WitnessRecord, isValid = () => true): Promise<void> {
+    await this.#reserve(record);
+    if (isValid() && !(await this.write({ ...record, store: this.#stored!.storeId })))
+      throw new Error("its record was changed by another writer");
   }
 
-  /** Deleting is always safe, because a missing record grants nothing. */
-  delete(): Promise<void> {
-    return this.#request((signal) => this.#delete(signal));
+  /**
+   * Sends concurrent writes and a stale one, all of placeholders for `record`.
+   * @throws Error if the store fails, or accepts too many of them.
+   */
+  async testConditions(record: WitnessRecord): Promise<void> {
+    if (this.#defect !== undefined) throw new Error(this.#defect);
+    const race = (version: string | undefined, length: number) =>
+      this.#request(async (signal) => {
+        const swap = () =>
+          this.#store.swap(version, formatRecords(this.#with(this.#placeholder(record))), signal);
+        const results = await Promise.all(Array.from({ length }, swap));
+        await this.#read(signal);
+        return results.filter(Boolean).length;
+      });
+    await this.#reserve(record);
+    const stale = this.#stored!.version;
+    await this.#reserve(record);
+    if ((await race(stale, 1)) > 0) this.#defect = ignoresConditions;
+    for (let round = 0; this.#store.mayRace && round < raceRounds && !this.#defect; round++)
+      if ((await race(this.#stored?.version, racers)) > 1) this.#defect = racesConditions;
+    if (this.#defect === undefined) return;
+    await this.delete(record.id);
+    throw new Error(this.#defect);
   }
 
-  async #delete(signal: AbortSignal): Promise<void> {
-    await this.#store.delete(signal);
-    this.record = this.#version = undefined;
-  }
-
-  #swap(version: string | undefined, record: WitnessRecord): Promise<boolean> {
+  delete(id: string): Promise<void> {
     return this.#request(async (signal) => {
-      const isWritten = await this.#store.swap(version, JSON.stringify(record), signal);
-      if (isWritten) this.record = record;
-      return isWritten;
+      await this.#read(signal);
+      const rest = this.#all.filter((record) => record.id !== id);
+      await this.#keepOnly(rest, this.#stored?.version, signal);
     });
+  }
+
+  async #reserve(record: WitnessRecord): Promise<void> {
+    const placeholder = this.#placeholder(record);
+    await this.write(placeholder);
+    await this.#request((signal) => this.#read(signal));
+    if (this.#all.some(({ store }) => store === placeholder.store)) return;
+    throw new Error(
+      this.#stored === undefined
+        ? "its store does not create the record. In a versioned bucket, remove the key's delete marker or choose another key"
+        : "its record was changed by another writer",
+    );
+  }
+
+  #placeholder({ id, holder }: WitnessRecord): WitnessRecord {
+    return { id, term: finalTerm, holder, store: `none:${this.#random64().toString(16)}` };
+  }
+
+  #with(record: WitnessRecord): WitnessRecord[] {
+    return [record, ...this.#all.filter(({ id }) => id !== record.id)].slice(0, recordsMax);
+  }
+
+  async #read(signal: AbortSignal): Promise<void> {
+    const stored = await this.#store.read(signal);
+    const all = stored ? parseRecords(stored.value) : [];
+    if (all === undefined) throw new Error("it holds other data: choose a location that is not in use");
+    const intact = all.filter(({ id, term }) => term >= (this.find(id)?.term ?? 0));
+    if (intact.length === all.length) {
+      [this.#all, this.#stored] = [all, stored];
+      return;
+    }
+    // It could elect a stale member.
+    this.#logger.error("the witness's store was rolled back; deleting its record", {
+      remedy: "the leader writes a new record. After restoring that store, delete all its records",
+    });
+    await this.#keepOnly(intact, stored!.version, signal);
+  }
+
+  async #keepOnly(records: WitnessRecord[], version: string | undefined, signal: AbortSignal): Promise<void> {
+    if (records.length === 0) {
+      await this.#store.delete(signal);
+      [this.#all, this.#stored] = [[], undefined];
+    } else if (!(await this.#swap(version, records, signal)))
+      throw new Error("its record was changed by another writer");
+  }
+
+  async #swap(version: string | undefined, records: WitnessRecord[], signal: AbortSignal): Promise<boolean> {
+    const isWritten = await this.#store.swap(version, formatRecords(records), signal);
+    if (isWritten) this.#all = records;
+    return isWritten;
   }
 
   /** Requests do not overlap, so a response is never older than the previous one. */

@@ -1,6 +1,8 @@
 /** The witness's record, the store that holds it, and what a member reports about both. */
+import type { LogPosition } from "../../../codec/raftpb/entry.ts";
+import type { EmptyTail } from "../../../raft/witness.ts";
 
-/** The witness's complete state. IDs are hexadecimal, as in `member list`. The store holds it as JSON. */
+/** The witness's complete state. IDs are hexadecimal, as in `member list`. */
 export interface WitnessRecord {
   /** The witness's ID among Raft's voters. It is random and never reused. */
   readonly id: string;
@@ -8,12 +10,78 @@ export interface WitnessRecord {
   readonly term: number;
   /** The member that it granted the term to. While `term` is 0, the member that created the record. */
   readonly holder: string;
+  /** The `storeId` that it was written to. In any other store it counts as missing. Earlier versions did not write it. */
+  readonly store?: string | undefined;
+  /** Set if a solo leader has written it again. Its peer may still use the original, at another location. */
+  readonly isRecreated?: boolean | undefined;
+  /** Set if the holder has stopped: the end of its log, and the `base` of its claim. */
+  readonly released?: (EmptyTail & { readonly base: LogPosition }) | undefined;
+}
+
+/** A member's own note of its consecutive solo terms, of which `term` is the latest. */
+export interface Claim extends Pick<WitnessRecord, "id" | "term" | "holder"> {
+  /** The end of its log before the first of them. */
+  readonly base: LogPosition;
+  /** The end of its log, if it may have released the record. */
+  readonly endIndex?: number;
+  /** Set once it has lost a split brain. */
+  readonly hasYielded?: boolean;
+  /** Only in a message: the sender's revision. */
+  readonly revision?: number;
+}
+
+export interface ClaimFile {
+  /** What the previous process saved. */
+  readonly initial: Claim | undefined;
+  /** Resolves when the claim is durable. Calls must not overlap. */
+  save(claim: Claim): Promise<void>;
+}
+
+const isId = (text: unknown) => typeof text === "string" && /^[0-9a-f]{1,16}$/.test(text);
+const isPosition = ({ index, term }: LogPosition) =>
+  Number.isSafeInteger(index) && Number.isSafeInteger(term);
+
+function isRecord({ id, term, holder, released }: WitnessRecord): boolean {
+  if (!isId(id) || !isId(holder) || !Number.isSafeInteger(term)) return false;
+  if (released === undefined) return true;
+  const { base, after, terms } = released;
+  const isAscending = terms.every(
+    (each, at) => Number.isSafeInteger(each) && each >= (terms[at - 1] ?? after.term),
+  );
+  return isPosition(base) && isPosition(after) && isAscending && (terms.at(-1) ?? after.term) === term;
+}
+
+/** A stored value is the JSON of the latest record, with those of other clusters in `others`. */
+export const formatRecords = ([first, ...others]: readonly WitnessRecord[]): string =>
+  JSON.stringify({ ...first, others: others.length > 0 ? others : undefined });
+
+/** Returns undefined if `value` is anything else. */
+export function parseRecords(value: string): WitnessRecord[] | undefined {
+  try {
+    const { others = [], ...first } = JSON.parse(value) as WitnessRecord & { others?: WitnessRecord[] };
+    const records = [first, ...others];
+    return records.every(isRecord) ? records : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined unless `text` is the JSON of a claim. */
+export function parseClaim(text: string): Claim | undefined {
+  try {
+    const claim = JSON.parse(text) as Claim;
+    return isRecord(claim) && isPosition(claim.base) ? claim : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** A stored value, and an opaque version that differs between any two different values. */
 export interface Versioned {
   readonly value: string;
   readonly version: string;
+  /** Tells the store from a copy of it, as far as that is possible: etcd's cluster ID, or the bucket. */
+  readonly storeId: string;
 }
 
 /**
@@ -23,6 +91,8 @@ export interface Versioned {
 export interface WitnessStore {
   /** The location, without credentials. */
   readonly displayName: string;
+  /** Whether servers of this kind are known to let two concurrent swaps succeed. */
+  readonly mayRace?: boolean;
   /** Resolves with undefined only if the store confirms that there is no value. */
   read(signal: AbortSignal): Promise<Versioned | undefined>;
   /** Atomically writes `value` if the current version is `version`, or if both are undefined. Resolves with whether it did. */
@@ -56,6 +126,10 @@ export interface WitnessStatus {
 export interface WitnessControl {
   /** This member's view as of its latest request to the store, which it repeats every hour, and sooner after a failure. */
   readonly status: WitnessStatus;
+  /** Whether this member is solo, and its peer lacks only empty entries. Any other entry would keep the peer from starting alone. */
+  readonly canRelease: boolean;
+  /** Whether this member knows that the witness has elected both. */
+  readonly hasSplitBrain: boolean;
   /** Makes both voters read the record, and returns their views, this member's first. Never rejects. */
   inspect(): Promise<WitnessStatus[]>;
   /**

@@ -1,0 +1,162 @@
+/**
+ * Detects that the witness has elected both members, without relying on it (rule 7 of src/raft/DESIGN.md). Logs cannot show that,
+ * because they are compacted.
+ */
+import { EntryType, type LogPosition } from "../../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
+import { messageOf } from "../../../lib/caught.ts";
+import type { MemberId, Term } from "../../../lib/ids.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import { isFromLeader } from "../../../raft/step.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import type { RaftEnvironment } from "../options.ts";
+import type { RaftLoop } from "../raft-loop.ts";
+import { type Claim, parseClaim } from "./store.ts";
+
+export interface ClaimsOptions extends RaftEnvironment {
+  readonly node: Pick<
+    RawNode,
+    "term" | "lastTerm" | "lastIndex" | "appliedIndex" | "commitIndex" | "commitTerm" | "isSolo"
+  >;
+  readonly cluster: Cluster;
+  readonly loop: Pick<RaftLoop, "withNode">;
+  readonly revision: () => number;
+}
+
+/** Whether a log that ended at `base` had everything that was committed under `claim`. */
+export const precedes = ({ term, endIndex }: Claim, base: LogPosition): boolean =>
+  base.term > term || (base.term === term && endIndex !== undefined && base.index >= endIndex);
+
+/** These start every contact. They have no entries of their own, so a peer that knows no claims ignores one there. */
+const carriesClaim = (type: MessageType): boolean =>
+  type === MessageType.heartbeat || type === MessageType.preVote || type === MessageType.vote;
+
+export class Claims {
+  readonly #options: ClaimsOptions;
+  #latest: Claim | undefined;
+  #saved: Promise<unknown> = Promise.resolve();
+  /** The term of the latest heartbeat that did not contradict this member's claim. */
+  #verifiedTerm = 0;
+  /** The claim that does, and this member's revision when it learned of it. A rising revision could let both members win. */
+  #conflict: { readonly rival: Claim; readonly revision: number } | undefined;
+
+  constructor(options: ClaimsOptions) {
+    this.#options = options;
+    this.#latest = options.claimFile?.initial;
+  }
+
+  /** This member's claim, until an entry of a later term is committed, which both members then have. */
+  get own(): Claim | undefined {
+    const { cluster, node } = this.#options;
+    const claim = this.#latest;
+    if (claim === undefined || node.commitTerm > claim.term || cluster.witnessId === undefined)
+      return undefined;
+    const isOwn = claim.id === formatId(cluster.witnessId) && claim.holder === formatId(cluster.localId);
+    return isOwn ? claim : undefined;
+  }
+
+  get hasYielded(): boolean {
+    return this.own?.hasYielded === true;
+  }
+
+  /** The peer's claim, if it contradicts this member's. */
+  get rival(): Claim | undefined {
+    return this.own && this.#conflict?.rival;
+  }
+
+  get problem(): string | undefined {
+    if (!this.hasYielded && this.rival === undefined) return undefined;
+    const { cluster } = this.#options;
+    const stopped = cluster.voters().find(({ id }) => (id === cluster.localId) === this.hasYielded);
+    if (stopped === undefined) return undefined;
+    return (
+      `split brain: the witness has elected both members, and each may have writes that the other lacks. ${stopped.name} has not ` +
+      "written more than its peer, so it stops serving and keeps its data. Compare the output of " +
+      `\`etclite ctl get "" --prefix --consistency s\` from both, and write again what is missing. Then repair the witness's store, ` +
+      `run \`etclite ctl member remove ${formatId(stopped.id)}\`, and let ${stopped.name} join again`
+    );
+  }
+
+  /** Call before leading the current term, which witness `id` has granted. Never rejects. */
+  async extend(id: MemberId): Promise<void> {
+    const { cluster, node } = this.#options;
+    const { own } = this;
+    if (own === undefined) this.#conflict = undefined;
+    const base = own && node.lastTerm <= own.term ? own.base : { term: node.lastTerm, index: node.lastIndex };
+    await this.#save({ id: formatId(id), holder: formatId(cluster.localId), term: node.term, base });
+  }
+
+  /** Call after stepping down, and before a release. Resolves with whether the end is durable. */
+  end(): Promise<boolean> {
+    return this.#save({ ...this.own!, endIndex: this.#options.node.lastIndex });
+  }
+
+  /** Adds this member's claim to outgoing messages. */
+  attachTo(messages: readonly Message[]): readonly Message[] {
+    const { own } = this;
+    if (own === undefined) return messages;
+    const { cluster, revision } = this.#options;
+    return messages.map((message) => {
+      if (!carriesClaim(message.type) || cluster.member(message.to)?.isLearner !== false) return message;
+      const data = encodeUtf8(JSON.stringify({ ...own, revision: this.#conflict?.revision ?? revision() }));
+      return { ...message, entries: [{ type: EntryType.normal, ...own.base, data }] };
+    });
+  }
+
+  /** Whether Raft may see an incoming message. */
+  admits({ type, from, term, entries }: Message): boolean {
+    const { own } = this;
+    if (own === undefined) return true;
+    if (own.hasYielded) return false;
+    if (!carriesClaim(type)) return isFromLeader(type) ? term === this.#verifiedTerm : !this.#isRival(from);
+    const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data));
+    if (rival?.id === own.id && !precedes(own, rival.base) && !precedes(rival, own.base)) {
+      this.#decide(own, rival);
+      return false;
+    }
+    if (type === MessageType.heartbeat) this.#verifiedTerm = term;
+    return true;
+  }
+
+  /** In a split brain, applies the writes whose commit index a restart has lost. No leader may come to do that. */
+  commitOwn(): void {
+    const { node, loop } = this.#options;
+    if (!node.isSolo) loop.withNode((raft) => raft.commitThrough(this.own!.term as Term));
+  }
+
+  #isRival(id: MemberId): boolean {
+    return this.#conflict?.rival.holder === formatId(id);
+  }
+
+  /** The higher revision continues. A member never reports more than it compares with, so both cannot yield. */
+  #decide(own: Claim, rival: Claim): void {
+    const { node, loop } = this.#options;
+    // After a restart, the revision is too low until the log is replayed.
+    this.commitOwn();
+    if (!node.isSolo && node.appliedIndex < node.commitIndex) return;
+    const revision = this.#conflict?.revision ?? this.#options.revision();
+    this.#conflict = { rival, revision };
+    if (rival.hasYielded || (revision - (rival.revision ?? 0) || own.term - rival.term) > 0) return;
+    void this.#save({ ...own, hasYielded: true });
+    loop.withNode((raft) => raft.stepDown());
+  }
+
+  /** A member whose disk is full must still be able to lead. */
+  #save(claim: Claim): Promise<boolean> {
+    const { claimFile, logger } = this.#options;
+    this.#latest = claim;
+    const saved = this.#saved
+      .then(() => claimFile?.save(claim))
+      .then(
+        () => true,
+        (error: unknown) => {
+          logger.warn("failed to record the witness's vote", { error: messageOf(error) });
+          return false;
+        },
+      );
+    this.#saved = saved;
+    return saved;
+  }
+}
