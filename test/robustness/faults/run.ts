@@ -30,7 +30,7 @@ const { options, binary, dir } = setUpSuite(
   `  --only LIST     any of lost-majority,faults
   --minutes N     duration of fault injection (default 10)
   --shared-log    runs the members on PostgreSQL, adds database faults, and omits lost-majority
-  --witness KIND  runs two members with a witness in etcd or s3, cuts their links to it, and omits lost-majority
+  --witness KIND  runs two members with a witness in etcd, s3 or minio, cuts their links to it, and omits lost-majority
   --seed S        reproduces a run's random choices, but not its timing
   --verbose, -v   logs each fault`,
 );

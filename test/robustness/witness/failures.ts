@@ -7,7 +7,7 @@ import { httpGet } from "../../framework/http.ts";
 import { skip, until } from "../../framework/report.ts";
 import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import type { Pair } from "./pair.ts";
-import { type TestWitness, type WitnessServer, witnessMetric } from "./test-witness.ts";
+import { type TestWitness, WitnessServer, witnessMetric } from "./test-witness.ts";
 
 export interface Context {
   readonly hub: WitnessServer;
@@ -85,6 +85,23 @@ async function assertReplaced(pair: Pair, id: string): Promise<void> {
   const restart = await kill(leader, pair);
   await pair.untilWritten();
   await restart();
+}
+
+const withBackup = (hub: WitnessServer) => ({
+  "backup-to": mkdtempSync(hub.path("backup-")),
+  "backup-delay": "200ms",
+});
+
+/** Returns the time, on the `performance.now()` clock, up to which the backup has all acknowledged writes. */
+async function untilBackedUp(pair: Pair, leader: ClusterMember): Promise<number> {
+  const backedUpMs = performance.now();
+  await pair.untilWritten();
+  const sinceSeconds = Date.now() / 1_000;
+  await until("the backup is current", async () => {
+    const { body } = await httpGet(leader.clientPort, "/metrics");
+    return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
+  });
+  return backedUpMs;
 }
 
 export const failures: Readonly<Record<string, Scenario>> = {
@@ -194,6 +211,32 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await cluster.startMember(leader);
   },
 
+  async "Both members are shut down, one after the other"({ start }) {
+    const pair = await start();
+    const [first, second] = await pair.roles();
+    await pair.untilWritten();
+    pair.isIdle = true;
+    await first.client.put("last", "");
+    await first.stop();
+    await pair.untilSolo(second);
+    await second.stop();
+    pair.isIdle = false;
+    await pair.cluster.startMember(first);
+    await pair.untilWritten();
+    await pair.cluster.startMember(second);
+    await pair.untilRedundant();
+  },
+
+  async "The solo leader restarts while the witness is unreachable"({ start }) {
+    const pair = await start();
+    const [solo, stale] = await goSolo(pair);
+    for (const link of pair.witness.links) link.cut();
+    await (await kill(solo, pair))();
+    await solo.server!.logged(/witness.*no response/, 15_000);
+    await pair.assertUnavailable(solo);
+    await pair.cluster.startMember(stale);
+  },
+
   async "The solo leader dies, and only its stale peer is up"({ start }) {
     const pair = await start();
     const [solo, stale] = await goSolo(pair);
@@ -206,15 +249,13 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await pair.untilRedundant();
   },
 
-  async "The solo leader's disk is lost"({ start }) {
-    const pair = await start();
-    await pair.untilRedundant();
-    await pair.untilWritten();
-    const sharedUntilMs = performance.now();
+  async "The solo leader's disk is lost"({ start, hub }) {
+    const pair = await start({ settings: withBackup(hub) });
     const [solo, stale] = await goSolo(pair);
+    const backedUpMs = await untilBackedUp(pair, solo);
     await solo.kill();
     rmSync(solo.dataDir, { recursive: true });
-    pair.forfeitWrites(sharedUntilMs);
+    pair.forfeitWrites(backedUpMs);
     await pair.cluster.startMember(stale, "new", { "force-new-cluster": true });
     await pair.untilWritten();
     await pair.cluster.startMember(solo);
@@ -222,21 +263,27 @@ export const failures: Readonly<Record<string, Scenario>> = {
   },
 
   async "Both disks are lost"({ start, hub }) {
-    const backup = mkdtempSync(hub.path("backup-"));
-    const pair = await start({ settings: { "backup-to": backup, "backup-delay": "200ms" } });
+    const pair = await start({ settings: withBackup(hub) });
     const [leader] = await pair.roles();
-    const [id, backedUpMs] = [await witnessIdOf(pair), performance.now()];
-    await pair.untilWritten();
-    const sinceSeconds = Date.now() / 1_000;
-    await until("the backup is current", async () => {
-      const { body } = await httpGet(leader.clientPort, "/metrics");
-      return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
-    });
+    const [id, backedUpMs] = [await witnessIdOf(pair), await untilBackedUp(pair, leader)];
     for (const member of pair.cluster.members) await member.kill();
     for (const { dataDir } of pair.cluster.members) rmSync(dataDir, { recursive: true });
     pair.forfeitWrites(backedUpMs);
     await pair.cluster.startAll();
     await assertReplaced(pair, id);
+  },
+
+  async "Another cluster uses the same key"({ start }) {
+    const other = await start();
+    await other.untilRedundant();
+    try {
+      const pair = await start({ witness: other.witness });
+      await pair.untilRedundant();
+      await goSolo(other);
+      await pair.cluster.startMember((await goSolo(pair))[1]);
+    } finally {
+      await other.close();
+    }
   },
 
   async "The witness's record is deleted"({ start, hub }) {
@@ -251,6 +298,34 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await assertReplaced(pair, id);
   },
 
+  async "The record is deleted while the leader is solo"({ start, hub }) {
+    const pair = await start();
+    const [solo, stale] = await goSolo(pair);
+    await hub.write(pair.witness.key, undefined);
+    await (await kill(solo, pair))();
+    await pair.untilWritten();
+    await pair.cluster.startMember(stale);
+    await pair.untilRedundant();
+  },
+
+  async "The hub is moved or rebuilt"({ start, hub }) {
+    const pair = await start();
+    await pair.untilRedundant();
+    const id = await witnessIdOf(pair);
+    await using next = await WitnessServer.start("etcd", mkdtempSync(hub.path("next-")));
+    const { key, options } = await next.newWitness();
+    await next.write(key, await hub.read(pair.witness.key));
+    const move = async (member: ClusterMember) =>
+      pair.cluster.startMember(member, "new", await options.settingsFor(member.name));
+    const [solo, stale] = await goSolo(pair);
+    await solo.stop();
+    await move(stale);
+    await assertStatus(pair, stale, /restored into another store/);
+    await move(solo);
+    await until("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), 60_000);
+    await move((await goSolo(pair))[1]);
+  },
+
   async "The witness's store is rolled back"({ start, hub }) {
     const pair = await start();
     await pair.untilRedundant();
@@ -262,6 +337,36 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await pair.ctl(solo, "witness", "status");
     await until("the rollback is logged", () => /rolled back/.test(solo.log() + stale.log()), 15_000);
     await assertReplaced(pair, id);
+  },
+
+  async "The witness elects both members"({ start, hub }) {
+    const pair = await start();
+    await pair.untilRedundant();
+    const backup = await hub.read(pair.witness.key);
+    const [solo, stale] = await goSolo(pair);
+    pair.isIdle = true;
+    await solo.kill();
+    await hub.write(pair.witness.key, backup);
+    await pair.cluster.startMember(stale);
+    await pair.untilSolo(stale);
+    await stale.client.put("diverged", "kept");
+    await pair.cluster.startMember(solo);
+    for (const member of [solo, stale]) await assertStatus(pair, member, /split brain/);
+    await (await kill(stale, pair))();
+    pair.isIdle = false;
+    await pair.untilWritten();
+    await assertStatus(pair, stale, /split brain/);
+    await pair.assertUnavailable(stale);
+    const readiness = async ({ clientPort }: ClusterMember) => (await httpGet(clientPort, "/readyz")).status;
+    assert.deepEqual([await readiness(solo), await readiness(stale)], [200, 503]);
+    assert.match(
+      (await pair.ctl(stale, "get", "", "--prefix", "--consistency", "s")).output,
+      /diverged\nkept/,
+    );
+    const remedy = /member remove \w+/.exec(solo.log())![0].split(" ");
+    await until("the member is removed", async () => (await pair.ctl(solo, ...remedy)).status === 0, 30_000);
+    await (await kill(stale, pair))();
+    await pair.untilRedundant();
   },
 
   async "The S3 server ignores conditional writes"({ start }) {

@@ -15,6 +15,8 @@ export class Pair {
   readonly cluster: Cluster;
   readonly network: PeerNetwork;
   readonly witness: TestWitness;
+  /** Suspends the writes. */
+  isIdle = false;
   readonly #binary: string;
   #acknowledged: { key: string; sentMs: number; doneMs: number }[] = [];
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -47,6 +49,7 @@ export class Pair {
     );
     let count = 0;
     pair.#timer = setInterval(() => {
+      if (pair.isIdle) return;
       const [key, sentMs] = [`key${++count}`, performance.now()];
       pair.cluster.members[count % 2]!.client.put(key, key, { timeoutMs: 5_000 }).then(
         () => pair.#acknowledged.push({ key, sentMs, doneMs: performance.now() }),

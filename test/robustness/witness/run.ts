@@ -19,7 +19,7 @@ const { options, binary, dir } = setUpSuite(
     match: { type: "string", default: "" },
     "pause-ms": { type: "string", default: "3000" },
   },
-  `  --only LIST     the witness's stores: etcd, s3
+  `  --only LIST     the witness's stores: etcd, s3 (SeaweedFS), minio (from the PATH)
   --match REGEXP  run only the checks whose names match
   --pause-ms N    the longest acceptable pause of writes (default 3000)`,
 );
@@ -65,7 +65,7 @@ async function wrongCredentials({ start, hub }: Context): Promise<void> {
   });
   const status = () => pair.ctl(pair.cluster.members[0]!, "witness", "status");
   assert.match((await status()).output, /invalid user ID or password|403 SignatureDoesNotMatch/);
-  if (hub.kind === "s3") return;
+  if (hub.kind !== "etcd") return;
   writeFileSync(file, "its");
   await until("the corrected password is used", async () => (await status()).status === 0, 30_000);
 }

@@ -1,5 +1,7 @@
-/** The server that stores a witness in a test: etcd with TLS and a password, or SeaweedFS with TLS. */
-import { mkdirSync, writeFileSync } from "node:fs";
+/** The server that stores a witness in a test: etcd with TLS and a password, or SeaweedFS ("s3") or MinIO with TLS. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { Agent } from "node:https";
 import { join } from "node:path";
 import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
@@ -7,7 +9,7 @@ import { createBucket } from "../../e2e/backup/faulty-targets.ts";
 import { Seaweed, s3Keys } from "../../e2e/backup/seaweed.ts";
 import type { ClusterOptions } from "../../framework/cluster/cluster.ts";
 import { ClusterMember, type Settings } from "../../framework/cluster/member.ts";
-import { mustExec } from "../../framework/exec.ts";
+import { killOnExit, mustExec } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { PostgresLink } from "../../framework/postgres-link.ts";
@@ -15,17 +17,15 @@ import { retryUntilSuccess, until } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 
-type WitnessKind = "etcd" | "s3";
+type WitnessKind = "etcd" | "s3" | "minio";
 
-/** `createBucket` has pointed the environment at the server. */
-const s3 = () => new S3Client({ forcePathStyle: true });
 const objectOf = (key: string) => ({ Bucket: "backups", Key: key.slice(1) });
 
 export class WitnessServer {
   readonly kind: WitnessKind;
   readonly #dir: string;
   #port = 0;
-  #server: ClusterMember | Seaweed | undefined;
+  #server: ClusterMember | Seaweed | ChildProcess | undefined;
   #keyCount = 0;
   readonly #links: PostgresLink[] = [];
 
@@ -35,14 +35,16 @@ export class WitnessServer {
   }
 
   static async start(kind: string, dir: string): Promise<WitnessServer> {
-    if (kind !== "etcd" && kind !== "s3") throw new Error(`unknown witness "${kind}", expected etcd or s3`);
+    if (kind !== "etcd" && kind !== "s3" && kind !== "minio")
+      throw new Error(`unknown witness "${kind}", expected etcd, s3 or minio`);
     const server = new WitnessServer(kind, dir);
     const ca = await TestCa.create();
     const { cert, key } = await ca.issue({ commonName: "hub", ips: ["127.0.0.1"], keyType: "RSA" });
     mkdirSync(dir, { recursive: true });
     for (const [name, text] of Object.entries({ ca: ca.cert, cert, key, password: "its\n" }))
       writeFileSync(server.path(name), text);
-    await (kind === "s3" ? server.#startS3() : server.#startEtcd(await tool("etcd")));
+    if (kind === "minio") await server.#startMinio();
+    else await (kind === "s3" ? server.#startS3() : server.#startEtcd(await tool("etcd")));
     return server;
   }
 
@@ -55,6 +57,40 @@ export class WitnessServer {
     const tls = [`-s3.cert.file=${this.path("cert")}`, `-s3.key.file=${this.path("key")}`];
     this.#server = await Seaweed.start(this.#dir, [...tls, `-s3.port.https=${this.#port}`]);
     await createBucket(this.#server.s3Port);
+  }
+
+  /** Needs `minio` on the PATH. */
+  async #startMinio(): Promise<void> {
+    this.#port = await freePort();
+    mkdirSync(this.path("data/backups"), { recursive: true });
+    copyFileSync(this.path("cert"), this.path("public.crt"));
+    copyFileSync(this.path("key"), this.path("private.key"));
+    const env = {
+      ...process.env,
+      MINIO_ROOT_USER: s3Keys.accessKey,
+      MINIO_ROOT_PASSWORD: s3Keys.secretKey,
+      MINIO_UPDATE: "off",
+      MINIO_BROWSER: "off",
+    };
+    const args = [
+      "server",
+      this.path("data"),
+      `--certs-dir=${this.#dir}`,
+      `--address=127.0.0.1:${this.#port}`,
+    ];
+    this.#server = spawn("minio", args, { env, stdio: "ignore" });
+    killOnExit(this.#server);
+    await retryUntilSuccess("MinIO starts", () => this.write("/started", "yes"));
+  }
+
+  get #s3(): S3Client {
+    return new S3Client({
+      endpoint: `https://127.0.0.1:${this.#port}`,
+      region: "us-east-1",
+      forcePathStyle: true,
+      credentials: { accessKeyId: s3Keys.accessKey, secretAccessKey: s3Keys.secretKey },
+      requestHandler: { httpsAgent: new Agent({ ca: readFileSync(this.path("ca")) }) },
+    });
   }
 
   async #startEtcd(binary: string): Promise<void> {
@@ -83,15 +119,15 @@ export class WitnessServer {
   /** Reads a witness's record behind its members' backs. */
   async read(key: string): Promise<string> {
     if (this.kind === "etcd") return (await this.ctl("get", key, "--print-value-only")).trimEnd();
-    return (await s3().send(new GetObjectCommand(objectOf(key)))).Body!.transformToString();
+    return (await this.#s3.send(new GetObjectCommand(objectOf(key)))).Body!.transformToString();
   }
 
   /** Overwrites or deletes it. */
   async write(key: string, value: string | undefined): Promise<void> {
     if (this.kind === "etcd")
       await (value === undefined ? this.ctl("del", key) : this.ctl("put", key, value));
-    else if (value === undefined) await s3().send(new DeleteObjectCommand(objectOf(key)));
-    else await s3().send(new PutObjectCommand({ ...objectOf(key), Body: value }));
+    else if (value === undefined) await this.#s3.send(new DeleteObjectCommand(objectOf(key)));
+    else await this.#s3.send(new PutObjectCommand({ ...objectOf(key), Body: value }));
   }
 
   /** Returns a witness with a new key, for the members `n1` and `n2`, each `delayMs` away in each direction. */
@@ -104,7 +140,7 @@ export class WitnessServer {
     const linkOf = (name: string) => links[name === "n1" ? 0 : 1]!;
     const urlOf = (name: string) => `https://127.0.0.1:${linkOf(name).port}`;
     const settingsFor = async (name: string): Promise<Settings> =>
-      this.kind === "s3"
+      this.kind !== "etcd"
         ? { witness: `s3://backups${key}` }
         : {
             witness: urlOf(name) + key,
