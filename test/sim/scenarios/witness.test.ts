@@ -226,6 +226,21 @@ describe("a pair with a witness", () => {
     });
   }
 
+  it("does not let an old image of a solo leader bring back a replaced witness", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await solo();
+    leader.keepImage();
+    follower.start();
+    await pair.redundant();
+    witness.stored = undefined;
+    await client.wait(witnessOf(leader).inspect());
+    await pair.redundant();
+    for (const member of cluster.members) member.crash("power");
+    leader.rollBack();
+    leader.start();
+    await cluster.run(10_000);
+    assert.equal(await pair.pauseMs(leader), Number.POSITIVE_INFINITY);
+  });
+
   it("does not elect a stale member from a restored store", async () => {
     const { pair, cluster, witness, leader, follower } = await started();
     const { stored } = witness;

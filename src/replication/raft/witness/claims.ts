@@ -112,7 +112,7 @@ export class Claims {
     if (own.hasYielded) return false;
     if (!carriesClaim(type)) return isFromLeader(type) ? term === this.#verifiedTerm : !this.#isRival(from);
     const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data));
-    if (rival?.id === own.id && !precedes(own, rival.base) && !precedes(rival, own.base)) {
+    if (rival && !precedes(own, rival.base) && !precedes(rival, own.base)) {
       this.#decide(own, rival);
       return false;
     }

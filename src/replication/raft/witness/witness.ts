@@ -319,13 +319,15 @@ export class Witness implements WitnessControl {
 
   /** Rule 9: whether the store has lost a vote for this member, after which its peer cannot have led. */
   get #mustRecreate(): boolean {
-    const { node } = this.#options;
+    const { cluster, node } = this.#options;
     const [record, { own, rival }] = [this.#record, this.claims];
     if (own === undefined || own.hasYielded || node.isRecovering || this.#storeProblem) return false;
     if (rival?.hasYielded && record?.holder !== own.holder) return record?.term !== finalTerm;
     if (own.term !== node.term || own.endIndex !== undefined) return false;
-    // This may be an old image of the disk.
-    if (!node.isSolo && this.#awaitsPeer) return false;
+    // This may be an old image of the disk, from before the witness was replaced.
+    const isSuccessor = ({ id, holder }: WitnessRecord) =>
+      id !== own.id && cluster.member(parseMemberId(holder)) !== undefined;
+    if (!node.isSolo && (this.#awaitsPeer || this.#register!.records.some(isSuccessor))) return false;
     return record === undefined || record.term < (record.holder === own.holder ? own.term : own.base.term);
   }
 
