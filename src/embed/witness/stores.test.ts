@@ -108,6 +108,8 @@ describe("a witness in S3", () => {
         assert.equal(s3.objects.size, 0);
         s3.fault = () => (s3.objects.size === 0 ? "lose response" : undefined);
         await assert.rejects(store.swap(undefined, "1", never()));
+        let resets = 0;
+        s3.fault = () => (resets++ === 0 ? "lose response" : undefined);
         assert.equal((await store.read(never()))?.value, "1");
       });
     } finally {
