@@ -14,7 +14,7 @@ import type { Connect, WitnessConnection } from "./on-demand-store.ts";
 /** A record has less than 600 bytes, and there are at most 8. The limit keeps a mistyped key from downloading a large object. */
 const recordBytesMax = 8_192;
 /** One for each connection that concurrent writes may have left. */
-const readRetries = 4;
+const readRetries = 2;
 
 /** @throws Error if the AWS settings are invalid. Sends no request. */
 export async function s3Connector({ hosts: [Bucket], key: Key }: WitnessUrl): Promise<Connect> {

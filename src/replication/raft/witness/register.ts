@@ -21,7 +21,8 @@ const racesConditions =
   "its store lets two concurrent conditional writes succeed, so it could elect both members: upgrade it or use another, and restart both members";
 /** A server whose condition is not atomic has two winners in about 7 of 10 rounds. */
 const raceRounds = 10;
-const racers = 4;
+/** On SeaweedFS, each loser adds a second to the round. */
+const racers = 2;
 /** Records at one location. The one that was written least recently is evicted. */
 const recordsMax = 8;
 /** A record of this term grants nothing. */
