@@ -123,8 +123,11 @@ export class CompleteResponse {
   readonly head: PreparedHead;
   /** The body is the concatenation of these parts, which must not change afterwards. */
   readonly parts: readonly Uint8Array[];
+  /** Makes HTTP/1.1 send the body, which must not be empty, as one chunk instead of with a Content-Length. */
+  readonly isChunked: boolean;
 
-  constructor(head: PreparedHead, parts: readonly Uint8Array[]) {
+  constructor(head: PreparedHead, parts: readonly Uint8Array[], isChunked = false) {
+    this.isChunked = isChunked;
     this.head = head;
     this.parts = parts;
   }
@@ -141,5 +144,26 @@ export class CompleteResponse {
     let bytes = 0;
     for (const part of this.parts) bytes += part.length;
     return bytes;
+  }
+}
+
+/** The length of the message that starts with each of these parts. See `inOneChunk`. */
+export const messageLengths = new WeakMap<Uint8Array, number>();
+
+/**
+ * Marks consecutive parts of a streamed body, of `length` bytes in total, as one message. HTTP/1.1 sends them as one
+ * chunk without joining them in memory, because some clients parse each chunk by itself.
+ */
+export function* inOneChunk(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array, undefined> {
+  let isFirst = true;
+  for (let part of parts) {
+    if (part.length === 0) continue;
+    if (isFirst && part.length < length) {
+      // Other responses may share the part.
+      part = part.subarray();
+      messageLengths.set(part, length);
+    }
+    isFirst = false;
+    yield part;
   }
 }

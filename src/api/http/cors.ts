@@ -67,7 +67,7 @@ export class Cors {
     if (allowed === undefined) return response;
     const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
     if (response instanceof CompleteResponse)
-      return new CompleteResponse(response.head.with(fields), response.parts);
+      return new CompleteResponse(response.head.with(fields), response.parts, response.isChunked);
     for (const [name, value] of Object.entries(fields)) response.headers.set(name, value);
     return response;
   }

@@ -62,3 +62,24 @@ export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Arr
   }
   return joined;
 }
+
+/** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
+const heldJsonBytesMax = 1024 * 1024;
+
+export interface Measured {
+  readonly length: number;
+  readonly parts: Iterable<Uint8Array>;
+}
+
+/** Returns the output of `generate` with its total length, within the time budget of each event-loop iteration. */
+export async function measure(generate: () => Iterable<Uint8Array>): Promise<Measured> {
+  let held: Uint8Array[] | undefined = [];
+  let length = 0;
+  for (const part of generate()) {
+    if (length > 0) await yieldIfOverBudget();
+    length += part.length;
+    if (length > heldJsonBytesMax) held = undefined;
+    held?.push(part);
+  }
+  return { length, parts: held ?? generate() };
+}

@@ -1,4 +1,5 @@
-import type { CompleteResponse } from "../http.ts";
+import { assert } from "../../lib/assert.ts";
+import { type CompleteResponse, messageLengths } from "../http.ts";
 import { reasonOf } from "../http1/head.ts";
 import type { ResponseSink } from "./respond.ts";
 
@@ -41,6 +42,8 @@ export class Http1Response implements ResponseSink {
   /** The head, while it waits for the first chunk. */
   #head = "";
   #isChunked = false;
+  /** What later writes must add to the current chunk. */
+  #chunkBytesLeft = 0;
   #writable: (() => void) | undefined = undefined;
 
   constructor(connection: ResponseConnection, framing: ResponseFraming) {
@@ -53,8 +56,14 @@ export class Http1Response implements ResponseSink {
     return this.isEnded || this.#connection.isClosed;
   }
 
-  sendComplete({ head, parts, bodyBytes }: CompleteResponse): void {
+  sendComplete({ head, parts, bodyBytes, isChunked }: CompleteResponse): void {
     head.http1 ??= headText(head.status, head.fields);
+    if (isChunked && !this.#framing.isHttp10 && !this.#framing.isHead) {
+      this.#head = `${head.http1}Transfer-Encoding: chunked\r\n${this.#headEnd()}`;
+      this.#send(`${bodyBytes.toString(16)}\r\n`, parts, bodyBytes, "\r\n0\r\n\r\n");
+      this.#finish();
+      return;
+    }
     const length = head.status === 204 ? "" : `content-length: ${bodyBytes}\r\n`;
     this.#head = `${head.http1}${length}${this.#headEnd()}`;
     if (this.#framing.isHead) this.#send("", [], 0, "");
@@ -106,6 +115,7 @@ export class Http1Response implements ResponseSink {
 
   end(last?: Uint8Array): void {
     this.#sendChunk(last, this.#isChunked ? "0\r\n\r\n" : "");
+    assert(this.#chunkBytesLeft === 0, "the body ends inside a message");
     this.#finish();
   }
 
@@ -123,7 +133,14 @@ export class Http1Response implements ResponseSink {
     // An empty chunk would end the body.
     if (bytes === undefined || bytes.length === 0) this.#send("", [], 0, suffix);
     else if (!this.#isChunked) this.#send("", [bytes], bytes.length, suffix);
-    else this.#send(`${bytes.length.toString(16)}\r\n`, [bytes], bytes.length, `\r\n${suffix}`);
+    else {
+      const isStart = this.#chunkBytesLeft === 0;
+      const length = isStart ? (messageLengths.get(bytes) ?? bytes.length) : this.#chunkBytesLeft;
+      this.#chunkBytesLeft = length - bytes.length;
+      assert(this.#chunkBytesLeft >= 0, "a message exceeds its declared length");
+      const prefix = isStart ? `${length.toString(16)}\r\n` : "";
+      this.#send(prefix, [bytes], bytes.length, this.#chunkBytesLeft === 0 ? `\r\n${suffix}` : "");
+    }
   }
 
   /** Sends the head if it is still unsent, then `prefix`, the `length` bytes of `parts`, and `suffix`. */

@@ -64,10 +64,15 @@ export function encodeBase64({ buffer, byteOffset, length }: Uint8Array): Uint8A
 /** Input bytes per encoded chunk. A multiple of three, so that no padding is needed. */
 const sliceBytes = 48 * 1024;
 
-/** Encodes each of `chunks` completely, so that a client can decode it without waiting for the next. */
+/** Encodes the concatenation of `chunks`. Only the end is padded, so the length is known in advance. */
 export function* encodeBase64Chunks(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
+  let held: Uint8Array = new Uint8Array(0);
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += sliceBytes)
-      yield encodeBase64(chunk.subarray(at, at + sliceBytes));
+    for (let at = 0; at < chunk.length; at += sliceBytes) {
+      const end = held.length - (held.length % 3);
+      if (end > 0) yield encodeBase64(held.subarray(0, end));
+      held = Buffer.concat([held.subarray(end), chunk.subarray(at, at + sliceBytes)]);
+    }
   }
+  if (held.length > 0) yield encodeBase64(held);
 }

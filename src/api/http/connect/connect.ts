@@ -9,18 +9,29 @@
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { schemaOf } from "../../../codec/messages.ts";
 import type { ServiceMethod } from "../../../codec/services.ts";
-import type { Steps } from "../../../lib/steps.ts";
 import type { GrpcRoutes, Peer } from "../../../transport/grpc.ts";
 import type { CallRecords } from "../../../transport/grpc-server/call-records.ts";
 import { Deframer, messagePrefixBytes } from "../../../transport/grpc-server/deframer.ts";
-import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../../transport/http.ts";
+import {
+  CompleteResponse,
+  type HttpRequest,
+  type HttpResponse,
+  inOneChunk,
+} from "../../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
-import { bufferingHeader, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import {
+  bufferingHeader,
+  type Measured,
+  measure,
+  runSteps,
+  streamOf,
+  yieldIfOverBudget,
+} from "../text-stream.ts";
 import { Base64Decoder, encodeBase64, encodeBase64Chunks } from "./base64-body.ts";
 import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
 
@@ -33,8 +44,6 @@ export interface ConnectOptions {
 
 /** Response parts are coalesced into HTTP chunks of about this size. */
 const chunkBytes = 64 * 1024;
-/** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
-const heldJsonBytesMax = 1024 * 1024;
 const jsonOptions = { camelCase: true };
 
 /** Serves one Connect or gRPC-web call. RPC errors are reported in the protocol's format. */
@@ -199,7 +208,7 @@ function respond(exchange: Exchange, first: MessageParts | undefined): HttpRespo
   return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
 }
 
-/** Every message starts a new chunk. A message counts against the connection's send budget until its last chunk is read. */
+/** Every message is one HTTP chunk. A message counts against the connection's send budget until its last part is read. */
 async function* responseChunks(
   exchange: Exchange,
   first: MessageParts | undefined,
@@ -209,7 +218,8 @@ async function* responseChunks(
   let error: EtcdError | undefined;
   try {
     for (let message = first; message; message = await call.next()) {
-      yield* onWire(coalesce(await encode(exchange, message)));
+      const { length, parts } = await encode(exchange, message);
+      yield* inOneChunk(protocol.isBase64 ? 4 * Math.ceil(length / 3) : length, onWire(coalesce(parts)));
     }
   } catch (cause) {
     // Without a trailer, only an aborted response shows that the body is incomplete.
@@ -221,29 +231,17 @@ async function* responseChunks(
 }
 
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
-async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Iterable<Uint8Array>> {
-  if (!protocol.isJson) return protocol.trailer ? prefixed(sizeOf(message), message) : message;
-  const json = () => writeMessage(schemaOf(method.output), message, jsonOptions);
-  if (protocol.trailer === undefined) return json();
-  const { length, parts } = await runSteps(measure(json()));
-  return prefixed(length, parts ?? json());
+async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Measured> {
+  const { length, parts } = protocol.isJson
+    ? await measure(() => writeMessage(schemaOf(method.output), message, jsonOptions))
+    : { length: sizeOf(message), parts: message };
+  if (protocol.trailer === undefined) return { length, parts };
+  const prefix = envelopePrefix(0, length);
+  return { length: prefix.length + length, parts: prefixed(prefix, parts) };
 }
 
-/** The total length of `source`, and its parts unless they exceed `heldJsonBytesMax`. */
-function* measure(source: Iterable<Uint8Array>): Steps<{ length: number; parts: Uint8Array[] | undefined }> {
-  let parts: Uint8Array[] | undefined = [];
-  let length = 0;
-  for (const part of source) {
-    if (length > 0) yield;
-    length += part.length;
-    if (length > heldJsonBytesMax) parts = undefined;
-    parts?.push(part);
-  }
-  return { length, parts };
-}
-
-function* prefixed(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array> {
-  yield envelopePrefix(0, length);
+function* prefixed(prefix: Uint8Array, parts: Iterable<Uint8Array>): Generator<Uint8Array> {
+  yield prefix;
   yield* parts;
 }
 

@@ -208,6 +208,24 @@ describe("JSON gateway", () => {
     assert.equal(results[1].events[0].kv.value, value);
   });
 
+  for (const path of ["/v3/kv/range", "/etcdserverpb.KV/Range"]) {
+    it(`writes a large response of ${path} as one HTTP chunk`, async () => {
+      for (const bytes of [path.startsWith("/v3") ? 1_300 : 66_000, 70_000, 1_200_000]) {
+        const [key, value] = [base64("unary"), base64("v".repeat(bytes))];
+        await request("/v3/kv/put", { key, value });
+        const body = JSON.stringify({ key });
+        const socket = connect(Number(new URL(app.url).port), "127.0.0.1");
+        socket.write(`POST ${path} HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n`);
+        socket.write(`Connection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+        let text = "";
+        for await (const received of socket) text += received;
+        const [size, chunk, ...rest] = text.slice(text.indexOf("\r\n\r\n") + 4).split("\r\n");
+        assert.deepEqual([size, ...rest], [chunk!.length.toString(16), "0", "", ""]);
+        assert.equal(JSON.parse(chunk!).kvs[0].value, value);
+      }
+    });
+  }
+
   it("streams events for several watch requests in one body", async () => {
     const create = { create_request: { key: base64("w") } };
     const body = `${JSON.stringify(create)} ${JSON.stringify(create)}`;

@@ -20,12 +20,20 @@ import {
   type HttpHeaders,
   type HttpRequest,
   type HttpResponse,
+  inOneChunk,
   PreparedHead,
 } from "../../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
-import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import {
+  bufferingHeader,
+  joinChunks,
+  measure,
+  runSteps,
+  streamOf,
+  yieldIfOverBudget,
+} from "../text-stream.ts";
 import { gatewayPaths } from "./paths.ts";
 import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
 import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
@@ -187,10 +195,15 @@ class GatewayExchange {
     const output = schemaOf(this.#method.output);
     if (sizeOf(outcome) <= singleStepBytesMax) {
       call.release();
-      return new CompleteResponse(okHead, [messageJson(output, outcome, this.#writeOptions)]);
+      const json = messageJson(output, outcome, this.#writeOptions);
+      return new CompleteResponse(okHead, [json], json.length > unchunkedBytesMax);
     }
-    const chunks = writeMessage(output, outcome, this.#writeOptions);
+    let chunks: Iterator<Uint8Array> | undefined;
     const next = async (): Promise<Uint8Array | undefined> => {
+      if (chunks === undefined) {
+        const { length, parts } = await measure(() => writeMessage(output, outcome, this.#writeOptions));
+        chunks = inOneChunk(length, parts);
+      }
       const { done, value } = chunks.next();
       if (!done) return value;
       call.release();
@@ -252,6 +265,8 @@ class GatewayExchange {
   }
 }
 
+/** etcd always sends one chunk. Net::Etcd reassembles a chunk, but of any other body it keeps only one socket read. */
+const unchunkedBytesMax = 1024;
 const base64Options: WriteOptions = {};
 const plainOptions: WriteOptions = { textOf: plainTextOf };
 const lineStart = Buffer.from('{"result":');
