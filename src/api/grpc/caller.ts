@@ -9,7 +9,7 @@ import type { ErrorReason } from "../../codec/errors/reasons.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { AuditLog } from "../../server/audit/audit-log.ts";
 import type { Authentication } from "../../server/auth/authentication.ts";
-import type { PasswordJobContext } from "../../server/auth/token-provider.ts";
+import type { PasswordJobContext, TokenStream } from "../../server/auth/token-provider.ts";
 import type { Caller } from "../../state/auth/caller.ts";
 import { checkRange, checkUser, isAdmin } from "../../state/auth/permission.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
@@ -35,15 +35,15 @@ export interface AuthSource {
 interface CallerSource extends Pick<GrpcCall, "path" | "metadata" | "peer" | "request"> {
   /** The already identified user on whose behalf an internal call is made. Never set for external calls. */
   readonly actsFor?: string | undefined;
-  /** Wall-clock start time of a stream; see `pinStreamStart`. */
-  readonly startedMs?: number | undefined;
+  /** Set by `pinStreamStart`. */
+  readonly stream?: TokenStream | undefined;
 }
 
 /** A call that does work on behalf of its caller. */
 export type CallerCall = CallerSource & Pick<GrpcCall, "cancelled" | "fail">;
 
 /**
- * Wraps a stream that starts now. The functions below then always validate its token as of this start time.
+ * Wraps a stream that starts now. For the functions below, its simple or persistent token then does not expire.
  */
 export function pinStreamStart({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
   return {
@@ -51,7 +51,7 @@ export function pinStreamStart({ auth }: AuthSource, call: CallerCall, actsFor =
     metadata: call.metadata,
     peer: call.peer,
     actsFor,
-    startedMs: auth.wallMs(),
+    stream: { startedMs: auth.wallMs() },
     get cancelled() {
       return call.cancelled;
     },
@@ -66,7 +66,7 @@ export function pinStreamStart({ auth }: AuthSource, call: CallerCall, actsFor =
  */
 export function callerOf(
   server: AuthSource,
-  { metadata, peer, actsFor, startedMs }: CallerSource,
+  { metadata, peer, actsFor, stream }: CallerSource,
 ): Caller | undefined | Promise<Caller | undefined> {
   if (!server.auth.enabled) return undefined;
   if (actsFor !== undefined) return { username: actsFor, authRevision: server.auth.state.revision };
@@ -75,7 +75,7 @@ export function callerOf(
   return server.auth.identify({
     token: tokenOf(metadata),
     commonName: isProxied ? undefined : peer.certificateCommonName,
-    startedMs,
+    stream,
   });
 }
 

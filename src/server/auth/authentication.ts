@@ -7,7 +7,13 @@ import type { AuthState } from "../../state/auth/auth-state.ts";
 import type { TokenIdentity } from "../../state/auth/caller.ts";
 import { type Caller, rootName } from "../../state/auth/caller.ts";
 import { OpenStreams } from "./open-streams.ts";
-import type { PasswordHasher, TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
+import type {
+  PasswordHasher,
+  TokenHost,
+  TokenProvider,
+  TokenProviderFactory,
+  TokenStream,
+} from "./token-provider.ts";
 
 export interface AuthenticationOptions {
   readonly createTokenProvider: TokenProviderFactory;
@@ -45,8 +51,7 @@ export interface Credentials {
   readonly token: string | undefined;
   /** Common name of the verified client certificate. */
   readonly commonName: string | undefined;
-  /** For a stream, its start time according to `wallMs`. */
-  readonly startedMs?: number | undefined;
+  readonly stream?: TokenStream | undefined;
 }
 
 export class Authentication {
@@ -123,10 +128,10 @@ export class Authentication {
    * Identifies the caller. Returns undefined if there are no credentials or authentication is disabled.
    * @throws EtcdError `invalidAuthToken`, synchronously or as a rejection.
    */
-  identify({ token, commonName, startedMs }: Credentials): Caller | undefined | Promise<Caller | undefined> {
+  identify({ token, commonName, stream }: Credentials): Caller | undefined | Promise<Caller | undefined> {
     if (!this.state.enabled) return undefined;
     if (token === undefined) return this.#identifyByName(commonName);
-    const found = this.tokens.identify(token, this.state.revision, startedMs);
+    const found = this.tokens.identify(token, this.state.revision, stream);
     return found instanceof Promise
       ? found.then((identity) => this.#requireIdentity(token, identity))
       : this.#requireIdentity(token, found);

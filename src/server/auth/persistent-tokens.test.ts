@@ -142,10 +142,10 @@ describe("--auth-token-persistent", () => {
       assert.ok(await tokens.identify(token, users.revision));
       await clock.advance(1000);
       assert.equal(await tokens.identify(token, users.revision), undefined);
-      assert.deepEqual(await tokens.identify(token, users.revision, startedMs), alice(users));
-      assert.equal(await tokens.identify(token, users.revision, startedMs + 1000), undefined);
+      assert.deepEqual(await tokens.identify(token, users.revision, { startedMs }), alice(users));
+      assert.equal(await tokens.identify(token, users.revision, { startedMs: startedMs + 1000 }), undefined);
       changePassword(users, "alice", btoa("salt3 hash"));
-      assert.equal(await tokens.identify(token, users.revision, startedMs), undefined);
+      assert.equal(await tokens.identify(token, users.revision, { startedMs }), undefined);
     }
   });
 

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import type { AuthState } from "../../state/auth/auth-state.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import type { JwtIdentity, JwtTokens } from "./jwt-tokens.ts";
-import type { TokenHost, TokenProvider } from "./token-provider.ts";
+import type { TokenHost, TokenProvider, TokenStream } from "./token-provider.ts";
 
 export type Users = Pick<AuthState, "user" | "revision">;
 
@@ -40,9 +40,9 @@ export class PersistentTokens implements TokenProvider {
   identify(
     token: string,
     _authRevision: number,
-    startedMs?: number,
+    stream?: TokenStream,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    const found = this.#tokens.identifyAt(token, startedMs);
+    const found = this.#tokens.identifyAt(token, stream?.startedMs);
     return found instanceof Promise
       ? found.then((identity) => this.#atCurrentRevision(identity))
       : this.#atCurrentRevision(found);

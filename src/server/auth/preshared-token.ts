@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
-import type { TokenProvider } from "./token-provider.ts";
+import type { TokenProvider, TokenStream } from "./token-provider.ts";
 
 /** The minimum also prevents a misspelled token type from becoming a guessable secret. */
 const charactersMin = 16;
@@ -124,9 +124,10 @@ export class PresharedToken implements TokenProvider {
   identify(
     token: string,
     authRevision: number,
+    stream?: TokenStream,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
     if (this.#secret.matches(token)) return { username: rootUser, authRevision };
-    return this.#fallback.identify(token, authRevision);
+    return this.#fallback.identify(token, authRevision, stream);
   }
 
   close(): void {

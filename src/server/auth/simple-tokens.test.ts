@@ -41,6 +41,23 @@ describe("SimpleTokens", () => {
     assert.equal(tokens.issue({ username: "a", authRevision: 1, prefix, index: 12 }), `${prefix}.11`);
   });
 
+  for (const end of ["invalidateUser", "disable"] as const) {
+    it(`keeps the user of an open stream after its token has expired, until ${end}`, async () => {
+      const { clock, tokens, grant } = setUp();
+      const [token, stream] = [grant("alice", 7), { startedMs: 0 }];
+      assert.ok(tokens.identify(token, 1, stream));
+      await clock.advance(60_000);
+      tokens.invalidateUser("bob");
+      assert.deepEqual(tokens.identify(token, 2, stream), { username: "alice", authRevision: 2 });
+      assert.equal(tokens.identify(token, 2), undefined);
+      assert.equal(tokens.identify(token, 2, { ...stream }), undefined);
+      tokens[end]("alice");
+      tokens.enable();
+      assert.ok(tokens.identify(grant("alice", 9), 3, { ...stream }));
+      assert.equal(tokens.identify(token, 3, stream), undefined);
+    });
+  }
+
   it("draws each letter equally often", () => {
     const { tokens } = setUp();
     const counts = new Map<string, number>();

@@ -6,7 +6,7 @@
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
-import type { TokenHost, TokenProvider } from "./token-provider.ts";
+import type { TokenHost, TokenProvider, TokenStream } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const prefixLetters = 16;
@@ -50,6 +50,7 @@ interface Token {
 interface Waiter {
   readonly index: number;
   readonly authRevision: number;
+  readonly stream: TokenStream | undefined;
   readonly sinceMs: number;
   readonly resolve: (identity: TokenIdentity | undefined) => void;
 }
@@ -59,6 +60,9 @@ export class SimpleTokens implements TokenProvider {
   readonly #ttlMs: number;
   readonly #tokens = new Map<string, Token>();
   readonly #byUser = new Map<string, Map<string, Token>>();
+  /** The user of each stream that has presented a valid token. It counts while `#streamUsers` has the same object. */
+  readonly #streams = new WeakMap<TokenStream, { readonly username: string }>();
+  readonly #streamUsers = new Map<string, { readonly username: string }>();
   /** Keyed by token. */
   readonly #waiters = new Map<string, Waiter[]>();
   #waiterCount = 0;
@@ -86,6 +90,7 @@ export class SimpleTokens implements TokenProvider {
     this.#enabled = false;
     this.#tokens.clear();
     this.#byUser.clear();
+    this.#streamUsers.clear();
     this.close();
   }
 
@@ -138,15 +143,21 @@ export class SimpleTokens implements TokenProvider {
   identify(
     token: string,
     authRevision: number,
+    stream?: TokenStream,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
     const { digest } = this.#options;
     const name = digest === undefined ? token : token.replace(/^[^.]*/, (prefix) => digest(prefix));
-    return this.#lookUp(name, authRevision) ?? this.#whenApplied(name, authRevision);
+    const identity = this.#lookUp(name, authRevision, stream);
+    if (identity) return identity;
+    const user = stream && this.#streams.get(stream);
+    if (user && user === this.#streamUsers.get(user.username)) return { ...user, authRevision };
+    return this.#whenApplied(name, authRevision, stream);
   }
 
   invalidateUser(username: string): void {
     for (const name of this.#byUser.get(username)?.keys() ?? []) this.#tokens.delete(name);
     this.#byUser.delete(username);
+    this.#streamUsers.delete(username);
   }
 
   close(): void {
@@ -160,7 +171,7 @@ export class SimpleTokens implements TokenProvider {
   }
 
   /** Looks up a token and extends its lifetime. */
-  #lookUp(name: string, authRevision: number): TokenIdentity | undefined {
+  #lookUp(name: string, authRevision: number, stream?: TokenStream): TokenIdentity | undefined {
     const token = this.#tokens.get(name);
     if (!token) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
@@ -171,7 +182,13 @@ export class SimpleTokens implements TokenProvider {
     token.expiresMs = nowMs + this.#ttlMs;
     // Reorder at most once per sweep interval; most uses are less than a second apart.
     if (nowMs - token.movedMs > sweepMs) this.#moveToEnd(name, token, nowMs);
-    return { username: token.username, authRevision };
+    const { username } = token;
+    if (stream) {
+      const user = this.#streamUsers.get(username) ?? { username };
+      this.#streamUsers.set(username, user);
+      this.#streams.set(stream, user);
+    }
+    return { username, authRevision };
   }
 
   #moveToEnd(name: string, token: Token, nowMs: number): void {
@@ -220,7 +237,11 @@ export class SimpleTokens implements TokenProvider {
   }
 
   /** Waits for a token that may have been granted by an entry that this member has not applied yet. */
-  #whenApplied(name: string, authRevision: number): undefined | Promise<TokenIdentity | undefined> {
+  #whenApplied(
+    name: string,
+    authRevision: number,
+    stream?: TokenStream,
+  ): undefined | Promise<TokenIdentity | undefined> {
     const [, digits] = /^[^.]*\.(\d{1,20})$/.exec(name) ?? [];
     if (digits === undefined || !this.#enabled) return undefined;
     const index = Number(digits) + 1;
@@ -230,7 +251,7 @@ export class SimpleTokens implements TokenProvider {
     return new Promise((resolve) => {
       const waiters = this.#waiters.get(name) ?? [];
       this.#waiters.set(name, waiters);
-      waiters.push({ index, authRevision, sinceMs: clock.monotonicMs(), resolve });
+      waiters.push({ index, authRevision, stream, sinceMs: clock.monotonicMs(), resolve });
       this.#waiterCount++;
     });
   }
@@ -257,8 +278,8 @@ export class SimpleTokens implements TokenProvider {
     if (!waiters) return;
     const nowMs = this.#options.clock.monotonicMs();
     const applied = this.#options.host.appliedIndex();
-    const remaining = waiters.filter(({ index, authRevision, sinceMs, resolve }) => {
-      const identity = this.#lookUp(name, authRevision);
+    const remaining = waiters.filter(({ index, authRevision, stream, sinceMs, resolve }) => {
+      const identity = this.#lookUp(name, authRevision, stream);
       const isInvalid = index <= applied || sinceMs < this.#currentMs;
       const isDone = identity !== undefined || isInvalid || nowMs >= sinceMs + waitMs;
       if (isDone) resolve(identity);

@@ -7,6 +7,12 @@ import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { AuthState } from "../../state/auth/auth-state.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 
+/** A stream that presents the same token for each of its requests. Compared by identity. */
+export interface TokenStream {
+  /** Unix time in milliseconds. */
+  readonly startedMs: number;
+}
+
 export interface TokenProvider {
   /**
    * Called when authentication is enabled, by a request or by restored state. Tokens are stored from then on.
@@ -30,13 +36,12 @@ export interface TokenProvider {
    * so it is synchronous unless verification is needed.
    * @param authRevision The current auth revision. Stored tokens take this revision; signed tokens keep the
    *   one at which they were issued.
-   * @param startedMs Start of the calling stream (Unix time in milliseconds). With persistent tokens, expiry
-   *   is checked as of this time.
+   * @param stream The calling stream, for which simple and persistent tokens do not expire.
    */
   identify(
     token: string,
     authRevision: number,
-    startedMs?: number,
+    stream?: TokenStream,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined>;
   /** Discards the stored tokens of a user who was deleted or whose password changed. */
   invalidateUser(username: string): void;
