@@ -21,9 +21,9 @@ export async function openTarget(
 
 async function openLocation(location: string, wait: OutageWait | undefined): Promise<BackupTarget> {
   // The target's name appears in logs and error messages.
-  if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(location)) {
+  if (/^(?:s3:\/*|[a-z][a-z0-9+.-]+:\/\/)(?:[^/:]*:[^@]*@|[^?]*\?)/i.test(location)) {
     throw new Error(
-      "a backup URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+      "a backup URL must not contain credentials or a query: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
   const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(location)?.[1]?.toLowerCase();

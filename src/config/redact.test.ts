@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { redactArgs } from "./redact.ts";
+import { load } from "./testing/load.ts";
 
 describe("redactArgs", () => {
   it("hides credentials, and leaves other URLs as they are", () => {
@@ -18,6 +19,30 @@ describe("redactArgs", () => {
       assert.deepEqual(redactArgs([run, `://${run}`]), [run, `://${run}`]);
       // Quadratic time takes seconds.
       assert.ok(process.cpuUsage(before).user < 500_000);
+    });
+  }
+});
+
+describe("a malformed value with a password", () => {
+  for (const flag of ["witness", "witness-user", "shared-log", "backup-to"]) {
+    it(`is not displayed for --${flag}`, async () => {
+      const urls = [..."@, /#"].map((mark) => `https://u:SECRET${mark}SECRET@h:1/k`);
+      assert.doesNotMatch(redactArgs(urls.map((url) => `--${flag}x=${url}`)).join(), /SECRET/);
+      for (const value of [...urls, "me:SECRET@h:1/k", "https:/u:SECRET@h/k", "s3://b/k?key=SECRET"]) {
+        const inputs = [
+          { args: [`--${flag}`, value] },
+          { args: [`---${flag}=${value}`] },
+          { env: { [`ETCD_${flag.toUpperCase().replace("-", "_")}`]: value } },
+          ...["", "*", "|", "!"].map((mark) => ({
+            args: ["--config-file=c"],
+            files: { c: `${flag}: ${mark}${value}` },
+          })),
+        ];
+        for (const input of inputs) {
+          const shown = { ...(await load(input)), config: undefined, args: redactArgs(input.args ?? []) };
+          assert.doesNotMatch(JSON.stringify(shown), /SECRET/);
+        }
+      }
     });
   }
 });

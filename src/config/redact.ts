@@ -3,11 +3,12 @@
  */
 import { fieldOfFlag, options } from "./config.ts";
 import { parseSharedLogUrl } from "./shared-log-url.ts";
+import { parseWitnessUrl } from "./witness-url.ts";
 
 export const redacted = "...";
 
 // Both patterns also consume a URL without "@". A failed match would be retried at every later position, in quadratic time.
-const urlCredentials = /(:\/\/)[^/@,\s:]*:[^@,\s]*@?/g;
+const urlCredentials = /(:\/\/)[^/,\s:]*:(?:(?:(?!:\/\/).)*@)?/gs;
 /** A database URL is redacted up to its last "@", because a password is often pasted without percent-encoding. */
 const databaseCredentials = /(postgres(?:ql)?:\/\/)[^:]*:(?:.*@|.*)/gis;
 /** libpq's other ways to give a password. They are rejected, but only after the command line has been logged. */
@@ -19,12 +20,34 @@ function isSecret(flag: string): boolean {
 }
 
 /**
- * Redacts the value of `--flag`: entirely for a secret option, otherwise only the `user:password@` part of
- * URLs.
+ * Options that are given credentials, if only by mistake. Each function throws or returns false for a malformed value,
+ * in which they could be anywhere.
+ */
+const parsers = new Map<string, (value: string) => unknown>([
+  [options.sharedLog.flag, parseSharedLogUrl],
+  [options.witness.flag, parseWitnessUrl],
+  [options.witnessUser.flag, (value) => !value.includes(":")],
+  [options.backupTo.flag, (value) => !/^[^/:]{2,}:.*[:@?]/s.test(value)],
+]);
+
+/** Whether an error about `--flag` must not quote its value. */
+export const mayHoldSecret = (flag: string): boolean => isSecret(flag) || parsers.has(flag);
+
+function isMalformed(flag: string, value: string): boolean {
+  try {
+    return parsers.get(flag)?.(value) === false;
+  } catch {
+    return true;
+  }
+}
+
+/**
+ * Redacts the value of `--flag`: entirely if it is secret, or malformed and may hold a secret. Otherwise only the
+ * `user:password@` part of URLs.
  */
 export function redactValue(flag: string, value: string): string {
-  if (isSecret(flag) && value !== "") return redacted;
-  if (flag === options.sharedLog.flag && value !== "") return redactSharedLog(value);
+  if (value !== "" && (isSecret(flag) || isMalformed(flag, value))) return redacted;
+  if (flag === options.sharedLog.flag) return value.replace(/^([^/]*\/\/).*@/s, `$1${redacted}@`);
   return value
     .replace(passwordParameter, `$1${redacted}`)
     .replace(databaseCredentials, withoutCredentials)
@@ -33,16 +56,6 @@ export function redactValue(flag: string, value: string): string {
 
 const withoutCredentials = (match: string, scheme: string): string =>
   match.endsWith("@") ? `${scheme}${redacted}@` : match;
-
-/** Hides the user and the password. In a value that does not parse, they could be anywhere. */
-function redactSharedLog(value: string): string {
-  try {
-    parseSharedLogUrl(value);
-    return value.replace(/^([^/]*\/\/).*@/s, `$1${redacted}@`);
-  } catch {
-    return redacted;
-  }
-}
 
 /**
  * Returns the command-line arguments with secrets redacted, at the same positions. The arguments are not
@@ -55,8 +68,7 @@ export function redactArgs(args: readonly string[]): string[] {
     // Also matches `--auth-token= TOKEN`, with a stray space.
     const previous = /^-+(?!-)([^=]+)=?$/.exec(args[at - 1] ?? "")?.[1] ?? "";
     const isValue = !args[at - 1]?.endsWith("=") || !arg.startsWith("-");
-    const hasCredentials =
-      isSecret(previous) || (previous === options.sharedLog.flag && !arg.startsWith("-"));
+    const hasCredentials = isSecret(previous) || (parsers.has(previous) && !arg.startsWith("-"));
     if (hasCredentials && isValue) return redactValue(previous, arg);
     return flag === undefined ? redactValue("", arg) : prefix + redactValue(flag, value!);
   });
@@ -64,8 +76,7 @@ export function redactArgs(args: readonly string[]): string[] {
 
 /** Redacts an error message that may quote any of `args`. */
 export function redactMessage(message: string, args: readonly string[]): string {
-  return redactArgs(args).reduce(
-    (text, displayed, at) => text.replaceAll(args[at]!, () => displayed),
-    redactValue("", message),
-  );
+  const replace = (text: string, displayed: string, at: number) =>
+    text.replaceAll(args[at]!, () => displayed);
+  return redactValue("", redactArgs(args).reduce(replace, message));
 }

@@ -130,3 +130,24 @@ it("accepts keep-logins as an alias of auth-token-persistent, with a warning", a
     assert.equal(warnings(notices).filter((text) => text.includes("--auth-token-persistent")).length, 1);
   }
 });
+
+describe("a TLS key of an old sample file", () => {
+  const file = (keys: string) => `peer-transport-security: { ${keys}, cert-file: c, key-file: k }`;
+
+  it("is ignored with a warning if no check is lost", async () => {
+    for (const text of [
+      file("ca-file: null"),
+      file("peer-cert-file: c"),
+      file("ca-file: a, trusted-ca-file: a"),
+      file("peer-client-cert-auth: false"),
+      file("peer-client-cert-auth: true, trusted-ca-file: a"),
+      "client-transport-security: { ca-file: a }",
+    ])
+      assert.equal(legacyWarnings((await loadYaml(text)).notices).length, 1, text);
+  });
+
+  it("is rejected if nothing else provides its check", async () => {
+    for (const keys of ["ca-file: a", "ca-file: a, client-cert-auth: true", "peer-client-cert-auth: true"])
+      assert.match((await loadInvalidYaml(file(keys))).error, /rename it to/);
+  });
+});

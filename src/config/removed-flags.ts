@@ -150,3 +150,15 @@ export const ignoredKeys: Readonly<Record<string, string>> = {
   "discovery-config.client.secure.server-name": "the certificate is verified against the endpoint's hostname",
   "discovery-config.client.auth.token": "discovery authenticates with a user name and password",
 };
+
+/**
+ * TLS keys of etcd's sample files up to 3.3, which 3.7 ignores. Each maps to the keys of the same section that
+ * provide what it requests.
+ */
+export const removedTlsKeys: ReadonlyMap<string, readonly string[]> = new Map([
+  ["ca-file", ["trusted-ca-file"]],
+  ["peer-trusted-ca-file", ["trusted-ca-file"]],
+  ["peer-cert-file", ["cert-file"]],
+  ["peer-key-file", ["key-file"]],
+  ["peer-client-cert-auth", ["client-cert-auth", "trusted-ca-file"]],
+]);

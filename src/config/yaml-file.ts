@@ -20,7 +20,15 @@ import {
 import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
 import { type Plain, toSafe } from "./parse-value.ts";
-import { adviceFor, ignoredKeys, type Replacement, replacedMessage, replacementOf } from "./removed-flags.ts";
+import { mayHoldSecret } from "./redact.ts";
+import {
+  adviceFor,
+  ignoredKeys,
+  type Replacement,
+  removedTlsKeys,
+  replacedMessage,
+  replacementOf,
+} from "./removed-flags.ts";
 import { finishValue } from "./schema.ts";
 import { type Position, parseYaml, YamlError, type YamlNode, type YamlPair } from "./yaml-document.ts";
 import { scalarValue } from "./yaml-scalar.ts";
@@ -46,7 +54,9 @@ for (const [field, { yaml }] of entries) {
     sections.add(yaml.slice(0, dot));
 }
 
-const secretKeys = entries.flatMap(([, { yaml, secret }]) => (secret && yaml !== undefined ? [yaml] : []));
+const secretKeys = entries.flatMap(([, { yaml, flag }]) =>
+  mayHoldSecret(flag) && yaml !== undefined ? [yaml] : [],
+);
 
 /**
  * Parses the contents of the file `name`.
@@ -128,8 +138,12 @@ class SettingsReader {
   }
 
   #section(key: string, { value }: YamlPair): void {
-    if (value.kind === "map") for (const pair of value.pairs) this.#pair(pair, key);
-    else if (!isNull(value)) {
+    if (value.kind === "map") {
+      const isRemoved = (pair: YamlPair) =>
+        key.endsWith("-transport-security") && removedTlsKeys.has(pair.key);
+      for (const pair of value.pairs) if (!isRemoved(pair)) this.#pair(pair, key);
+      for (const pair of value.pairs.filter(isRemoved)) this.#removedTlsKey(key, pair);
+    } else if (!isNull(value)) {
       const isSecret = secretKeys.some((secret) => secret.startsWith(`${key}.`));
       this.addError(
         value.at,
@@ -138,8 +152,20 @@ class SettingsReader {
     }
   }
 
+  /** Ignores the key, unless TLS would then lack a check that it requests. The rest of the section has been read. */
+  #removedTlsKey(section: string, { key, at, value }: YamlPair): void {
+    const isSet = (name: string) => Boolean(this.#values.get(fields.get(`${section}.${name}`)!));
+    const current = removedTlsKeys.get(key)!;
+    const scalar = value.kind === "scalar" ? scalarValue(value) : undefined;
+    const isOff = isNull(value) || isEmptyText(value) || (scalar?.type === "bool" && !scalar.value);
+    const problem = `"${section}.${key}" is not in etcd 3.7`;
+    if (isOff || current.some(isSet) || !["cert-file", "auto-tls"].some(isSet))
+      this.addWarning(at, `${problem} and has no effect: "${current[0]}" replaces it`);
+    else this.addError(at, `${problem}, and no other key takes its place: rename it to "${current[0]}"`);
+  }
+
   #setting(field: FieldName, key: string, { at, value }: YamlPair, replacement?: Replacement): void {
-    const { flag, kind: currentKind, secret } = options[field];
+    const { flag, kind: currentKind } = options[field];
     const kind = replacement?.kind ?? currentKind;
     this.#given.push(flag);
     this.#locations[field] = `${this.#location(value.at)}: ${key}`;
@@ -153,7 +179,7 @@ class SettingsReader {
     } catch (cause) {
       const why =
         cause instanceof Mismatch
-          ? `${expectation(kind)}, found ${describeValue(cause.node, secret)}`
+          ? `${expectation(kind)}, found ${describeValue(cause.node, mayHoldSecret(flag))}`
           : messageOf(cause);
       this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
