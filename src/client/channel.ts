@@ -36,7 +36,12 @@ export interface ChannelOptions {
    */
   readonly onConnect?: ((endpoint: Endpoint, error: Error | undefined) => unknown) | undefined;
   readonly onChange?: ChannelListener;
+  /** Examines each new connection before calls use it. A rejection fails the connection attempt. */
+  readonly verify?: ((endpoint: Endpoint, probe: Probe) => Promise<void>) | undefined;
 }
+
+/** Sends one message without credentials, and returns the first response. */
+export type Probe = (path: string, request: Uint8Array) => Promise<Uint8Array>;
 
 const connectTimeoutMs = 20_000;
 /**
@@ -169,7 +174,30 @@ class Subchannel {
     signal.addEventListener("abort", close);
     if (signal.aborted) close();
     await waitUntilReady(connection);
+    try {
+      await this.#options.verify?.(this.endpoint, (path, request) => this.#probe(connection, path, request));
+    } catch (error) {
+      close();
+      throw error;
+    }
     return connection;
+  }
+
+  #probe(connection: ClientConnection, path: string, request: Uint8Array): Promise<Uint8Array> {
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    const stream = connection.open(this.headerBlocks.blockOf(path, undefined, undefined), {
+      onMessage(message) {
+        resolve(message);
+        return true;
+      },
+      onEnd: (error) => reject(error ?? new Error(`no response to ${path}`)),
+    });
+    const timer = new IoAwareTimer(connectTimeoutMs, () => reject(errors.contextDeadlineExceeded()));
+    stream.send(request, false);
+    return promise.finally(() => {
+      timer.cancel();
+      stream.cancel();
+    });
   }
 
   close(): void {

@@ -87,9 +87,7 @@ export async function* followKey(key: string, signal: AbortSignal): AsyncGenerat
   const view = await connection().client.view(fromBinaryKey(key), { prefix: false, signal });
   const close = () => view.close();
   const unlisten = cluster.listen(() => view.isLive || close());
-  signal.addEventListener("abort", close);
   try {
-    signal.throwIfAborted();
     for await (const [kv] of view) {
       yield kv && {
         ...kv,

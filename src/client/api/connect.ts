@@ -44,7 +44,8 @@ export interface ConnectOptions extends HookOptions {
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
   /**
    * Reads the member list at this interval, and uses the client URLs of the voting members in addition to
-   * `endpoints`. URLs without TLS are ignored if an endpoint has TLS. Not available in browsers. Default: never.
+   * `endpoints`. URLs without TLS are ignored if an endpoint has TLS, and so are servers with another cluster ID. Not
+   * available in browsers. Default: never.
    */
   readonly autoSyncIntervalMs?: number | undefined;
   /** The default time limit of a call, including retries and failover. Default: 15 s. */
@@ -101,7 +102,7 @@ export function endpointUrl(endpoint: string, defaultScheme: string): URL {
   const text = /^[^/]+:\d+$/.test(endpoint) ? `${defaultScheme}//${endpoint}` : endpoint;
   const url = /^https?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
   if (url?.username === "" && url.password === "") return url;
-  if (url !== undefined)
+  if (endpoint.includes("@"))
     throw new TypeError("expected credentials in options.user, not in the endpoint's URL");
   throw new TypeError(
     `expected an endpoint such as "http://127.0.0.1:2379" or "host:2379", got "${endpoint}"`,

@@ -106,6 +106,7 @@ export class EtcdClient extends Namespace implements AsyncDisposable {
   /**
    * Releases the held leases, locks, leaderships and registrations, ends all watches and calls, and closes the
    * connections. Waits at most 5 s for the cluster; what it could not release expires. Idempotent, and never rejects.
+   * Inside the work of `lead`, it resolves early, and the leader resigns when the work has returned.
    */
   close(): Promise<void> {
     return this.#connection.close();

@@ -52,6 +52,18 @@ const slash = 0x2f;
 /** How long `close` waits for revocations. Leases that remain expire after their TTL. */
 const closeWaitMs = 5_000;
 
+/** The part of `AsyncLocalStorage` that is used here. Browsers lack it. */
+interface AsyncContext {
+  run(value: unknown, work: () => unknown): unknown;
+  getStore(): unknown;
+}
+
+interface WithAsyncHooks {
+  readonly process?: { getBuiltinModule?(id: "async_hooks"): { AsyncLocalStorage: new () => AsyncContext } };
+}
+
+let currentWork: AsyncContext | undefined;
+
 /** What the namespaces of one client have in common. */
 export class Connection {
   readonly rpc: RpcClient;
@@ -59,7 +71,10 @@ export class Connection {
   /** The stream of all watches, views, locks and elections. */
   readonly watcher: WatchMultiplexer;
   readonly #closing: AbortController;
-  readonly #cleanups = new Set<Promise<unknown>>();
+  /** The value is whether the cleanup waits for a leader's work. */
+  readonly #cleanups = new Map<Promise<unknown>, boolean>();
+  /** The calls of `runWork` in progress. */
+  readonly #works = new Set<unknown>();
 
   constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs) {
     this.rpc = rpc;
@@ -74,18 +89,35 @@ export class Connection {
   }
 
   /** Makes `close` wait for `cleanup`, and handles its rejection. */
-  beforeClose<T>(cleanup: Promise<T>): Promise<T> {
+  beforeClose<T>(cleanup: Promise<T>, awaitsWork = false): Promise<T> {
     const remove = () => this.#cleanups.delete(cleanup);
-    this.#cleanups.add(cleanup);
+    this.#cleanups.set(cleanup, awaitsWork);
     cleanup.then(remove, remove);
     return cleanup;
   }
 
+  /** Runs a leader's work, so that `close` can recognize a call from it. */
+  async runWork(work: () => unknown): Promise<void> {
+    const hooks = (globalThis as object as WithAsyncHooks).process?.getBuiltinModule?.("async_hooks");
+    currentWork ??= hooks && new hooks.AsyncLocalStorage();
+    this.#works.add(work);
+    try {
+      await (currentWork ? currentWork.run(work, work) : work());
+    } finally {
+      this.#works.delete(work);
+    }
+  }
+
   async close(): Promise<void> {
+    // A browser cannot identify the caller, but it also has no process that would exit too early.
+    const isInWork = currentWork ? this.#works.has(currentWork.getStore()) : this.#works.size > 0;
     this.#closing.abort();
-    if (this.#cleanups.size > 0 && this.rpc.channel.isConnected)
-      await pause(closeWaitMs, undefined, Promise.allSettled(this.#cleanups));
-    this.rpc.close();
+    const all = [...this.#cleanups.keys()];
+    if (all.length === 0 || !this.rpc.channel.isConnected) return this.rpc.close();
+    const closed = pause(closeWaitMs, undefined, Promise.allSettled(all)).then(() => this.rpc.close());
+    if (!isInWork) return closed;
+    // Work cannot wait for its own end.
+    await Promise.race([closed, Promise.allSettled(all.filter((cleanup) => !this.#cleanups.get(cleanup)))]);
   }
 }
 

@@ -92,7 +92,7 @@ export async function openSession(
   childController(closing, session.signal).signal.addEventListener("abort", () => {
     if (!closing.aborted) return;
     session.orphan();
-    void space.connection.beforeClose(Promise.allSettled(users).then(release));
+    void space.connection.beforeClose(Promise.allSettled(users).then(release), users.length > 0);
   });
   if (!closing.aborted) return { session, release, users };
   session.orphan();

@@ -35,6 +35,8 @@ export interface LeadOptions {
 const leadRules = { signal: rule.signal, ttlSeconds: rule.positive };
 const lockRules = { ...callRules, ttlSeconds: rule.positive };
 const defaultTtlSeconds = 60;
+/** Work that continues after its term is reported at this interval. */
+const overrunMs = 2_000;
 
 /** The options for calls that continue, across failovers, until `signal` aborts. */
 const until = (signal: AbortSignal | undefined): RequestOptions => ({
@@ -180,7 +182,8 @@ export class Election {
    * Campaigns until `signal` aborts or the client is closed, and calls `work` for each term as the leader. A term
    * lasts until `term.signal` aborts, even if `work` returns earlier. The next campaign starts once `work` has
    * returned, so terms never overlap. After `signal` or `close`, too, the candidate resigns only then, unless its lease
-   * expires first. If `work` throws, the error goes to `onRetry` and the candidate resigns.
+   * expires first. If `work` throws, the error goes to `onRetry` and the candidate resigns. Work that outlives its term
+   * by 2 s is reported there too.
    * @throws ClientError if the server rejects the first campaign, for example with `permissionDenied`.
    */
   async lead(value: Bytes, work: (term: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
@@ -199,10 +202,11 @@ export class Election {
       isFirst = false;
       const returned = Promise.withResolvers<void>();
       acquired.users.push(returned.promise);
+      void this.#reportOverrun(term, returned.promise);
       const endTerm = () => acquired.session.orphan();
       stop.signal.addEventListener("abort", endTerm);
       try {
-        if (!stop.signal.aborted) await Promise.all([work(term), term.lost]);
+        if (!stop.signal.aborted) await Promise.all([connection.runWork(() => work(term)), term.lost]);
         if (term.signal.reason instanceof LeaseLostError) throw term.signal.reason;
       } catch (error) {
         // Work that is interrupted by the signal usually throws an AbortError, which hides the reason.
@@ -223,6 +227,19 @@ export class Election {
       isFirst = false;
     });
     if (rejection) throw rejection;
+  }
+
+  async #reportOverrun(term: Leadership, returned: Promise<void>): Promise<void> {
+    const { rpc } = this.#space;
+    const done = childController(rpc.closed);
+    void returned.then(() => done.abort());
+    await term.lost;
+    for (;;) {
+      await pause(overrunMs, done.signal);
+      if (done.signal.aborted) return;
+      const problem = `the work of leader ${term.key} is still running after its term has ended`;
+      rpc.reportRetry(new Error(`${problem}; it must return when term.signal aborts`));
+    }
   }
 
   /** Returns the leader's key and value, or undefined if there is no leader. */

@@ -18,7 +18,7 @@ import {
 import { KeyValues } from "./kv.ts";
 import { deleted, untilCreated } from "./watcher.ts";
 
-/** `timeoutMs` applies to each request of every load. `signal` applies only until the view has first loaded. */
+/** `timeoutMs` applies to each request of every load. `signal` closes the view, and its loops throw the reason. */
 export interface ViewOptions extends KeyRange, CallOptions {}
 
 /** One character per byte, so that binary keys stay distinct and sort in the server's order. */
@@ -32,6 +32,7 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
   readonly #space: Keyspace;
   readonly #key: Uint8Array;
   readonly #range: KeyRange;
+  readonly #signal: AbortSignal | undefined;
   readonly #closed: AbortController;
   #entries = new Map<string, KeyValue>();
   #revision = 0;
@@ -39,12 +40,13 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
   /** Resolved and replaced whenever the entries change. */
   #changed = Promise.withResolvers<void>();
 
-  private constructor(space: Keyspace, key: Bytes, { prefix, end }: KeyRange) {
+  private constructor(space: Keyspace, key: Bytes, { prefix, end, signal }: ViewOptions) {
+    this.#signal = signal;
     this.#space = space;
     // The keys are needed for every reload, and the caller may reuse its arrays.
     this.#key = new Uint8Array(bytesOf("key", key));
     this.#range = asPrefix({ prefix, end: end && new Uint8Array(bytesOf("end", end)) });
-    this.#closed = childController(space.connection.closing);
+    this.#closed = childController(signal, space.connection.closing);
     this.#closed.signal.addEventListener("abort", () => this.#changed.resolve());
   }
 
@@ -93,6 +95,7 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
       yield this.list();
       await changed;
     }
+    this.#signal?.throwIfAborted();
   }
 
   /** Stops following the cluster, and ends all loops. Idempotent. */

@@ -7,7 +7,14 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import { waitFor } from "../../transport/testing/wait-for.ts";
-import { type ConnectOptions, connect, type Leadership, TimeoutError } from "./client.ts";
+import {
+  type ConnectOptions,
+  connect,
+  type EtcdClient,
+  type HeldLease,
+  type Leadership,
+  TimeoutError,
+} from "./client.ts";
 import { Etcd } from "./index.ts";
 import { cluster, watch } from "./methods.ts";
 
@@ -104,6 +111,70 @@ describe("a client with one endpoint", { timeout }, () => {
       assert.deepEqual(client.raw.endpoints, [...given, ...learned]);
     }
   });
+});
+
+describe("auto-sync", { timeout }, () => {
+  it("uses no server of another cluster, unless it was given and nothing else is reachable", async () => {
+    await using other = await Etcd.start({ memory: true });
+    const list = { header: { cluster_id: 1n }, members: [{ clientURLs: [other.endpoint] }] };
+    await using own = await scripted({
+      "Cluster/MemberList": (call) => call.respond(encode(cluster.memberList.response, list)),
+      "KV/Range": emptyRange,
+    });
+    await other.client.kv.put("k", "other");
+    using proxy = await proxyTo(own.url);
+    let reports = "";
+    await using client = await connectTo(proxy.url, {
+      autoSyncIntervalMs: 20,
+      onRetry: ({ message }) => (reports += message),
+    });
+    await waitFor("the rejection", () => reports.includes(`${other.endpoint} has cluster ID`));
+    for (let call = 0; call < 4; call++) assert.equal(await client.kv.get("k"), undefined);
+    proxy.target = other.endpoint;
+    proxy.disconnect();
+    await waitFor("the report", () => reports.includes("the member list has cluster ID"));
+    assert.equal((await client.kv.get("k"))?.value, "other");
+    assert.deepEqual(client.raw.endpoints, [proxy.url]);
+  });
+});
+
+describe("recipes in pairs", { timeout }, () => {
+  type Work = (signal: AbortSignal, id: string) => Promise<void>;
+  const hold = (held: HeldLease, work: Work) => work(held.signal, held.id);
+  const holders: Record<string, (client: EtcdClient, work: Work) => Promise<void>> = {
+    lease: async (client, work) => hold(await client.lease.hold(2), work),
+    lock: async (client, work) => hold(await client.lock("l"), work),
+    campaign: async (client, work) => hold(await client.election("e").campaign("me"), work),
+    async lead(client, work) {
+      const stop = new AbortController();
+      let terms = 0;
+      await client
+        .election("e")
+        .lead("me", (term) => (++terms === 1 ? hold(term, work) : stop.abort()), { signal: stop.signal });
+    },
+  };
+  for (const [name, holder] of Object.entries(holders)) {
+    it(`ends every kind of loop when the lease of ${name} is lost`, async () => {
+      await using etcd = await Etcd.start({ memory: true });
+      await using client = await connectTo(etcd.endpoint);
+      for (const key of ["k1", "k2"]) await client.register(key, "");
+      let outcomes: unknown[] = [];
+      await holder(client, async (signal, id) => {
+        const loops = [
+          await client.view("k", { signal }),
+          await client.watch("k1", { signal, startRevision: 1 }),
+          client.election("other").observe({ signal }),
+        ].map((items) => items[Symbol.asyncIterator]());
+        const scan = client.kv.scan("k", { signal });
+        for (const loop of [...loops, scan]) await loop.next();
+        const next = (loop: AsyncIterator<unknown>) => loop.next().catch((error: Error) => error.name);
+        const waiting = Promise.all(loops.map(next));
+        await client.lease.revoke(id);
+        outcomes = [...(await waiting), await next(scan)];
+      });
+      assert.deepEqual(outcomes, Array(4).fill("LeaseLostError"));
+    });
+  }
 });
 
 describe("a token function that fails", { timeout }, () => {
@@ -296,6 +367,33 @@ describe("lead", { timeout }, () => {
       assert.equal(await election.leader(), undefined);
     });
   }
+
+  it("resigns after work that awaits close", async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    const client = await connectTo(etcd.endpoint);
+    let values: string[] = [];
+    await client.election("e").lead("me", async () => {
+      await client.register("r", "registered");
+      await client.close();
+      values = (await etcd.client.kv.list("")).map(({ value }) => value);
+    });
+    assert.deepEqual(values, ["me"]);
+    assert.deepEqual(await etcd.client.kv.list(""), []);
+  });
+
+  it("is awaited by a close from outside, and reports work that outlives its term", async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    const [started, reported] = [Promise.withResolvers<void>(), Promise.withResolvers<Error>()];
+    const client = await connectTo(etcd.endpoint, { onRetry: reported.resolve });
+    void client.election("e").lead("me", () => {
+      started.resolve();
+      return reported.promise;
+    });
+    await started.promise;
+    await client.close();
+    assert.deepEqual(await etcd.client.kv.list(""), []);
+    assert.match((await reported.promise).message, /still running after its term/);
+  });
 
   it("prints the first error of its work if there is no hook, also on an embedded server", async (context) => {
     const warn = context.mock.method(console, "warn", () => {});

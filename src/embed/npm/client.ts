@@ -13,12 +13,14 @@ import {
 } from "../../client/api/connect.ts";
 import type { EtcdClient } from "../../client/api/etcd-client.ts";
 import * as api from "../../client/api/exports.ts";
-import { Channel } from "../../client/channel.ts";
-import { isDowngrade } from "../../client/endpoint.ts";
+import { Channel, type Probe } from "../../client/channel.ts";
+import { type Endpoint, isDowngrade } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
+import { watch } from "../../client/methods/watch.ts";
 import type { RpcClient } from "../../client/rpc-client.ts";
 import { type Bytes, toBytes, toText } from "../../client/text.ts";
 import { callApplication, pause } from "../../client/waiting.ts";
+import { decodeResponse, encode } from "../../codec/messages.ts";
 import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
 
 export * from "../../client/api/exports.ts";
@@ -63,7 +65,9 @@ export async function connect(target: ConnectOptions | string | readonly string[
   };
   const tlsSource = tls && (isFromEnvironment ? `ETCDCTL_${tls.ca ? "CACERT" : "CERT"}` : "options.tls");
   const endpoints = splitEndpoints(options.endpoints!).map((endpoint) => normalize(endpoint, tlsSource));
+  let sync: MemberSync | undefined;
   const channelOptions = {
+    verify: async (endpoint: Endpoint, probe: Probe) => sync?.verify(endpoint, probe),
     tls,
     loadTls: source && loadTls,
     keepAlive: endpoints.length > 1 || autoSyncIntervalMs ? failoverKeepAlive : singleKeepAlive,
@@ -78,30 +82,74 @@ export async function connect(target: ConnectOptions | string | readonly string[
     options,
     (problem) => (isSecure && expectedOfTls(problem, tls)) || server,
   );
-  if (autoSyncIntervalMs) void followMembers(client.raw, tlsSource, autoSyncIntervalMs);
+  if (autoSyncIntervalMs) {
+    sync = new MemberSync(client.raw);
+    void sync.run(tlsSource, autoSyncIntervalMs);
+  }
   return client;
 }
 
 /** Unlike clientv3, keeps the given endpoints, because the members may advertise URLs that this host cannot reach. */
-async function followMembers(
-  rpc: RpcClient,
-  tlsSource: string | undefined,
-  intervalMs: number,
-): Promise<void> {
-  const { endpoints } = rpc;
-  const given = { endpoints, tls: tlsSource === undefined ? undefined : {} };
-  for (; !rpc.closed.aborted; await pause(intervalMs, rpc.closed)) {
-    try {
-      const options = { timeoutMs: syncTimeoutMs, requireLeader: true, failsOver: true };
-      const { members } = await rpc.unary(memberList, {}, options);
-      const learned = members
-        .flatMap(({ isLearner, clientURLs }) => (isLearner ? [] : clientURLs))
-        .filter((url) => /^https?:/.test(url) && !isDowngrade(url, given))
-        .map((url) => normalize(url, undefined));
-      rpc.channel.setEndpoints([...endpoints, ...learned]);
-    } catch (error) {
-      rpc.reportRetry(error);
+class MemberSync {
+  readonly #rpc: RpcClient;
+  readonly #given: readonly string[];
+  /** From the first member list. */
+  #clusterId: bigint | undefined;
+  /** Whether the given endpoints now lead to another cluster, as after a restore. */
+  #isReplaced = false;
+
+  constructor(rpc: RpcClient) {
+    this.#rpc = rpc;
+    this.#given = rpc.endpoints;
+  }
+
+  async run(tlsSource: string | undefined, intervalMs: number): Promise<void> {
+    const rpc = this.#rpc;
+    const given = { endpoints: this.#given, tls: tlsSource === undefined ? undefined : {} };
+    for (; !rpc.closed.aborted; await pause(intervalMs, rpc.closed)) {
+      try {
+        const options = { timeoutMs: syncTimeoutMs, requireLeader: true, failsOver: true };
+        const { header, members } = await rpc.unary(memberList, {}, options);
+        this.#clusterId ||= header?.cluster_id;
+        const mismatch = this.#mismatch("the member list", header?.cluster_id);
+        if (mismatch) throw mismatch;
+        this.#isReplaced = false;
+        const learned = members
+          .flatMap(({ isLearner, clientURLs }) => (isLearner ? [] : clientURLs))
+          .filter((url) => /^https?:/.test(url) && !isDowngrade(url, given))
+          .map((url) => normalize(url, undefined));
+        rpc.channel.setEndpoints([...this.#given, ...learned]);
+      } catch (error) {
+        rpc.reportRetry(error);
+      }
     }
+  }
+
+  /** Rejects a server of another cluster: an address can be reused, and "localhost" differs from host to host. */
+  async verify({ text }: Endpoint, probe: Probe): Promise<void> {
+    if (!this.#clusterId || this.#isReplaced) return;
+    const { channel } = this.#rpc;
+    const isGiven = this.#given.includes(text);
+    // The response has a header even if the watch is denied, so an unknown server needs no credentials.
+    const request = encode(watch.request, { create_request: { key: toBytes("etclite/cluster-id") } });
+    const response = await probe(watch.path, request).catch((error: unknown) => {
+      if (!isGiven) throw error;
+    });
+    const mismatch =
+      response && this.#mismatch(text, decodeResponse(watch.response, response).header?.cluster_id);
+    if (!mismatch) return;
+    if (!isGiven || channel.isConnected) throw mismatch;
+    // Nothing else is reachable, so continue like a client without auto-sync.
+    this.#isReplaced = true;
+    channel.setEndpoints(this.#given);
+  }
+
+  #mismatch(source: string, id: bigint | undefined): Error | undefined {
+    if (!id || id === this.#clusterId) return undefined;
+    const problem = `${source} has cluster ID ${id.toString(16)}, expected ${this.#clusterId?.toString(16)}`;
+    return new Error(
+      `${problem}; check --advertise-client-urls, or connect again if the cluster was replaced`,
+    );
   }
 }
 
