@@ -265,7 +265,8 @@ describe("watches on one stream", { timeout }, () => {
       "Watch/Watch": (call, message) => {
         const { create_request: create } = decode("WatchRequest", message);
         const watch_id = BigInt(requests.push(create ? `from ${create.start_revision}` : "cancel"));
-        if (create) call.write(encode("WatchResponse", { watch_id, created: true }));
+        if (create)
+          call.write(encode("WatchResponse", { header: { revision: 6n }, watch_id, created: true }));
         for (let mod_revision = 1n; watch_id === 2n && mod_revision <= 6n; mod_revision++) {
           const kv = { mod_revision, value: new Uint8Array(1024 * 1024) };
           call.write(encode("WatchResponse", { watch_id, events: [{ kv }] }));
