@@ -270,3 +270,17 @@ describe("ServerSendBudget", () => {
     assert.deepEqual(shed, ["a", "b"]);
   });
 });
+
+describe("a server whose time budget other work uses up", () => {
+  it("serves a connection that waits after one that cannot continue", () => {
+    const { clock, memory: server } = setUp();
+    clock.iterationBudget.isOver = () => true;
+    const log: string[] = [];
+    const [blocked, ready] = [server.open(), server.open()];
+    blocked.changePending(101);
+    blocked.waitFor("call", () => log.push("blocked"));
+    ready.waitFor("call", () => log.push("ready"));
+    for (let count = 0; count < 3; count++) clock.runIteration();
+    assert.deepEqual(log, ["ready"]);
+  });
+});

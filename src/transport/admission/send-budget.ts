@@ -291,8 +291,11 @@ export class ConnectionSendBudget {
     return () => waiters.delete(waiter);
   }
 
-  /** Resumes streams, then calls, while there is capacity and time. Then resumes one read, since its size is unknown. */
-  serve(isLate: () => boolean): void {
+  /**
+   * Resumes streams, then calls, while there is capacity and time. Then resumes one read, since its size is unknown. Returns true
+   * if it has resumed something and the time is up, so that a connection that cannot continue never ends a round.
+   */
+  serve(isLate: () => boolean): boolean {
     for (const kind of ["stream", "call"] as const) {
       const waiters = kind === "call" ? this.#calls : this.#streams;
       for (const waiter of waiters) {
@@ -300,13 +303,14 @@ export class ConnectionSendBudget {
         if (this.#server.blocks(waiter.kind)) continue;
         waiters.delete(waiter);
         waiter.run();
-        if (isLate()) return;
+        if (isLate()) return true;
       }
     }
     const read = this.nextRead;
-    if (read?.canProceed() !== true) return;
+    if (read?.canProceed() !== true) return false;
     read.resume();
     if (this.#pausedReads > 0) this.#server.notifyWaiting(this);
+    return isLate();
   }
 
   /** The oldest paused read, if the connection limit allows it to resume. */
@@ -469,9 +473,9 @@ export class ServerSendBudget {
     this.#ready = new Set();
     for (const budget of ready) {
       ready.delete(budget);
-      budget.serve(isLate);
+      const mustYield = budget.serve(isLate);
       if (budget.waitingCalls === 0) this.#waiting.delete(budget);
-      if (!isLate()) continue;
+      if (!mustYield) continue;
       this.#serveLater(budget.waitingCalls > 0 ? [budget, ...ready] : ready);
       return;
     }
