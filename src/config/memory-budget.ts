@@ -1,21 +1,19 @@
-/** Divides `--memory-limit` among the caches, queues and buffers of a member. docs/operations/memory.md has the table. */
+/** Divides `--memory-limit` among the caches, queues and buffers of a member. */
 import type { Settings } from "./config.ts";
 
 const MiB = 1024 * 1024;
 
-/** Memory that no budget controls: the runtime, compiled code, the backend's thread and short-lived garbage. */
-const runtimeBytes = 96 * MiB;
-/** The same without compiled code, and with frequent collections. */
+/** The smallest limit that has memory for the code of a JIT compiler. */
+const compileBytesMin = 96 * MiB;
+/** Memory that no budget controls: the runtime, the backend's thread and short-lived garbage. */
 const runtimeBytesMin = 52 * MiB;
 const limitBytesMin = 64 * MiB;
-/** Below 128 MiB, the budgets are derived from this fraction of the limit. */
-const sharedFractionMin = 1 / 4;
+/** Caches and queues share this fraction of the limit, which the long-lived state of clients leaves free. */
+const sharedFraction = 1 / 4;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
 const copiesPerWrite = 8;
 /** Holds what 100 HTTP/2 connections may send before flow control reaches them. */
 const requestBytesMin = 14 * MiB;
-/** An idle connection takes 9 KiB, and one with TLS and a watcher about 38 KiB. */
-const bytesPerConnection = 32 * 1024;
 
 /** Sizes are in bytes. */
 export interface MemoryBudget {
@@ -34,12 +32,10 @@ export interface MemoryBudget {
   readonly raftLogBytes: number;
   /** Proposals of this member that are not applied yet. It also scales the queues between members. */
   readonly proposalBytes: number;
-  /** The requests, streams and watchers of client connections with an identity. */
+  /** The requests of client connections with an identity. */
   readonly requestBytes: number;
   /** Everything that client and metrics connections without an identity hold. */
   readonly anonymousBytes: number;
-  /** The number of client and metrics connections. */
-  readonly connectionsMax: number;
   /** Responses that clients have not read: in total, and per connection. At the limit, reads and watchers wait. */
   readonly responseBytes: number;
   readonly connectionResponseBytes: number;
@@ -55,10 +51,7 @@ type MemorySettings = Pick<Settings, "memoryLimitBytes" | "storageCacheBytes" | 
 export function memoryBudget(settings: MemorySettings, systemBytes: number): MemoryBudget {
   const limitBytes = settings.memoryLimitBytes || systemBytes;
   const usableBytes = Math.max(limitBytes, limitBytesMin);
-  const sharedBytes = Math.max(
-    usableBytes - runtimeBytes,
-    Math.min(usableBytes * sharedFractionMin, 32 * MiB),
-  );
+  const sharedBytes = usableBytes * sharedFraction;
   const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
   return {
     limitBytes,
@@ -71,11 +64,10 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     proposalBytes: share(16, 32 * MiB),
     requestBytes: Math.max(requestBytesMin, share(3, 256 * MiB), share(8, sharedBytes)),
     anonymousBytes: share(16, 32 * MiB),
-    connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
     collectAboveBytes: Math.floor((usableBytes * 5) / 8),
-    mayCompile: limitBytes >= runtimeBytes,
+    mayCompile: limitBytes >= compileBytesMin,
   };
 }
 

@@ -15,6 +15,7 @@ import type { Config } from "../config/config.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
+import { anonymousBytes } from "../lib/runtime/memory-pressure.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { requestTimeoutMs } from "../replication/log.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
@@ -55,12 +56,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     "1 while a member of --initial-cluster serves a separate cluster.",
     () => (monitor?.splitBrain === undefined ? 0 : 1),
   );
-  metrics.observed(
-    "gauge",
-    "etclite_memory_limit_bytes",
-    "The limit from which caches and buffers are sized: --memory-limit, the cgroup's limit or the host's memory.",
-    () => memoryBudgetOf(config).limitBytes,
-  );
+  registerMemoryMetrics(metrics, config);
   registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
   registerDiskMetrics(metrics, data.diskMonitor);
   registerGauges(metrics, gaugesOf(server));
@@ -111,6 +107,21 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     servesFrom: server.caughtUp,
   };
   return { served, health };
+}
+
+function registerMemoryMetrics(metrics: Metrics, config: Config): void {
+  metrics.observed(
+    "gauge",
+    "etclite_memory_limit_bytes",
+    "The limit from which caches and buffers are sized: --memory-limit, the cgroup's limit or the host's memory.",
+    () => memoryBudgetOf(config).limitBytes,
+  );
+  metrics.observed(
+    "gauge",
+    "etclite_memory_used_bytes",
+    "The anonymous memory to which the limit applies.",
+    anonymousBytes,
+  );
 }
 
 export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => boolean): void {

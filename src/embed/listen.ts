@@ -2,6 +2,7 @@
 import type { Config } from "../config/config.ts";
 import { stackOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
+import { memoryGauge } from "../lib/runtime/memory-pressure.ts";
 import { openFilesMax } from "../lib/runtime/process-stats.ts";
 import type { Authenticator } from "../transport/admission/account.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/admission/admission.ts";
@@ -131,9 +132,9 @@ export async function openPorts(
 function admissionOf(config: Config): Admission {
   const files = openFilesMax();
   const memory = memoryBudgetOf(config);
-  const byFiles = connectionsMaxFor(files, peerConnectionsMaxFor(files));
   return new Admission({
-    connectionsMax: Math.min(byFiles, memory.connectionsMax),
+    memory: { limitBytes: memory.limitBytes, measure: memoryGauge() },
+    connectionsMax: connectionsMaxFor(files, peerConnectionsMaxFor(files)),
     requestBytes: memory.requestBytes,
     anonymousBytes: memory.anonymousBytes,
     send: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },

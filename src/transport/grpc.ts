@@ -114,24 +114,28 @@ export interface GrpcCall {
   resume(): void;
 }
 
+/** How the admission policy treats the calls of a method. */
+export interface AdmissionTraits {
+  /** Set for health checks and lease renewals, which no budget of their connection delays or rejects. */
+  readonly isUrgent?: boolean | undefined;
+  /** Set if calls are long-lived: the memory that the handler holds for each. */
+  readonly keptBytes?: number | undefined;
+  /** Set for the method that gives its caller an identity. */
+  readonly isLogin?: boolean | undefined;
+}
+
 /**
  * A method with one request message: unary or server-streaming. `message` is never overwritten, so it may be
  * retained.
  */
-export interface SingleRequestHandler {
+export interface SingleRequestHandler extends AdmissionTraits {
   readonly kind: "single";
-  /** Set for health checks and lease renewals, which no budget of their connection delays or rejects. */
-  readonly isUrgent?: boolean | undefined;
-  /** Memory that the handler holds for each call, if that is much more than a put needs. */
-  readonly heldBytes?: number | undefined;
   onRequest(call: GrpcCall, message: Uint8Array): void;
 }
 
 /** A method with a stream of requests. The object returned by `open` receives them in order. */
-export interface StreamRequestHandler {
+export interface StreamRequestHandler extends AdmissionTraits {
   readonly kind: "stream";
-  /** See `SingleRequestHandler`. */
-  readonly isUrgent?: boolean | undefined;
   open(call: GrpcCall): { onMessage(message: Uint8Array): void; onHalfClose(): void };
 }
 

@@ -3,7 +3,7 @@ import type { TlsOptions } from "node:tls";
 import { errors } from "../codec/errors/table.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
-import { type Authenticator, overShareError } from "./admission/account.ts";
+import { type Authenticator, overheadBytes } from "./admission/account.ts";
 import { Admission, type AdmissionLimits, type AdmittingServer } from "./admission/admission.ts";
 import { streamWindowBytesMax } from "./admission/request-budget.ts";
 import type { ServerSendBudget } from "./admission/send-budget.ts";
@@ -28,7 +28,7 @@ import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
-/** A connection may open one stream for this many bytes of the request budget, so that small calls wait instead of exceeding its share. */
+/** A connection may have one short call for this many bytes of the request budget, so that small calls wait instead of exceeding its share. */
 const budgetBytesPerStream = 4096;
 /** How long shutdown waits for the error responses of aborted requests to be sent. */
 const abortFlushMs = 250;
@@ -112,7 +112,7 @@ export class RpcServer implements AdmittingServer {
   /** Memory budget for the unsent responses of all connections. */
   readonly sendBudget: ServerSendBudget;
   readonly #observer: TransportObserver;
-  readonly #admission: Admission;
+  readonly admission: Admission;
   readonly #authenticator: Authenticator | undefined;
   readonly #listeners = new Set<Listener>();
   readonly #connections = new Set<Http2Connection>();
@@ -125,11 +125,11 @@ export class RpcServer implements AdmittingServer {
     this.#observer = observer;
     const onInternalError = (cause: unknown): void => observer.onInternalError?.(cause);
     const { timers = new CoarseTimers(), clock = systemClock, admission } = options;
-    this.#admission = admission instanceof Admission ? admission : new Admission(admission, timers, clock);
-    this.#admission.join(this);
+    this.admission = admission instanceof Admission ? admission : new Admission(admission, timers, clock);
+    this.admission.join(this);
     this.#authenticator = options.authenticator;
-    this.sendBudget = this.#admission.responses;
-    const connectionLimits = createConnectionLimits(options, this.#admission.requests.maxBytes);
+    this.sendBudget = this.admission.responses;
+    const connectionLimits = createConnectionLimits(options, this.admission.requests.maxBytes);
     this.#grpc = new GrpcService({
       routes: options.routes,
       maxReceiveBytes: limits.maxReceiveBytes,
@@ -177,9 +177,9 @@ export class RpcServer implements AdmittingServer {
     return this.#grpc.routes;
   }
 
-  /** Bytes that connections with an identity hold or have reserved, other than responses. */
+  /** Bytes that connections with an identity hold or have reserved, other than responses and long-lived state. */
   get heldRequestBytes(): number {
-    return this.#admission.requests.usedBytes;
+    return this.admission.requests.usedBytes;
   }
 
   get counters(): TransportCounters {
@@ -206,7 +206,7 @@ export class RpcServer implements AdmittingServer {
   ): Promise<Listener[]> {
     const { timers } = this.#environment;
     const sink = this.#createSink();
-    const options = { tls, reusePort, servesFrom, sink, timers, admission: this.#admission };
+    const options = { tls, reusePort, servesFrom, sink, timers, admission: this.admission };
     const opened = await Listener.openAll(urls, options);
     for (const listener of opened) this.#listeners.add(listener);
     return opened;
@@ -298,7 +298,8 @@ export class RpcServer implements AdmittingServer {
   }
 
   #withBudgets(peer: Peer) {
-    const account = this.#admission.open(this.#authenticator !== undefined, this.#authenticator);
+    const account = this.admission.open(this.#authenticator !== undefined, this.#authenticator);
+    if (peer.secure) account.keep(overheadBytes.tls);
     return { ...peer, sendBudget: account.sendBudget, account };
   }
 
@@ -324,8 +325,7 @@ export class RpcServer implements AdmittingServer {
         if (plan.kind === "fetch") return new Http2Exchange(connection, id, head, this.#fetchService);
         return this.#grpc.createStream(connection, id, head, plan);
       },
-      overShareResponse: ({ contentType }) => {
-        const { code, message } = overShareError();
+      overShareResponse: ({ contentType }, { code, message }) => {
         return trailersOnly(isGrpc(contentType) ? 200 : 429, "application/grpc", code, message);
       },
       onPeerHeaderTable: (connection: Http2Connection): void => {
@@ -356,12 +356,8 @@ function createConnectionLimits(options: RpcServerOptions, requestBytes: number)
   const merged = { ...defaultConnectionLimits, ...options.connectionLimits };
   return {
     ...merged,
-    // etcd's default is unlimited. etclite caps it because every open stream uses memory.
-    maxConcurrentStreams: Math.min(
-      merged.maxConcurrentStreams,
-      options.limits.maxConcurrentStreams,
-      Math.floor(requestBytes / budgetBytesPerStream),
-    ),
+    maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
+    maxShortStreams: Math.min(merged.maxShortStreams, Math.floor(requestBytes / budgetBytesPerStream)),
     streamWindowBytes: Math.min(merged.streamWindowBytes, streamWindowBytesMax(requestBytes)),
   };
 }

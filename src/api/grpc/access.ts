@@ -28,14 +28,29 @@ export type Access =
   | "in the handler"
   | "in its own calls";
 
-/** Wraps `handler` with the access check. Returns it unchanged if the guard has nothing to check. */
+/** Wraps `handler` with the access check. */
 export function guardAccess(
   server: AuthSource,
   access: Access,
   handler: SingleRequestHandler,
 ): SingleRequestHandler {
   if (typeof access === "function") return guarded(server, access, handler);
-  return access === "user" || access === "root" ? guarded(server, () => access, handler) : handler;
+  if (access === "user" || access === "root") return guarded(server, () => access, handler);
+  return access === "anyone" ? handler : identifiedFirst(server, handler);
+}
+
+/** A message up to this size is cheap to decode. Its handler identifies the caller later, which keeps etcd's order of errors. */
+const unidentifiedBytesMax = 1024;
+
+function identifiedFirst(server: AuthSource, handler: SingleRequestHandler): SingleRequestHandler {
+  const forUsers = guarded(server, () => "user", handler);
+  return {
+    kind: "single",
+    onRequest(call, message) {
+      const isFirst = message.length > unidentifiedBytesMax && call.peer.account?.isAnonymous === true;
+      (isFirst ? forUsers : handler).onRequest(call, message);
+    },
+  };
 }
 
 function guarded(

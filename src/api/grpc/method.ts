@@ -1,7 +1,7 @@
 /** The definition of an RPC method. */
 import type { BackupProgress } from "../../backup/writer/metrics.ts";
 import type { MessageInit } from "../../codec/messages.ts";
-import type { SingleRequestHandler, StreamRequestHandler } from "../../transport/grpc.ts";
+import type { AdmissionTraits, SingleRequestHandler, StreamRequestHandler } from "../../transport/grpc.ts";
 import type { Access } from "./access.ts";
 import type { HealthStatus } from "./health/health-status.ts";
 import type { RpcServer } from "./rpc-server.ts";
@@ -28,24 +28,21 @@ export interface ServiceDependencies {
 }
 
 /** A method with a single request. `Server` is the server interface that it needs. */
-export interface RpcMethod<Server = RpcServer> {
+export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
   /** `/package.Service/Method`. */
   readonly path: string;
   /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
-  /** See `SingleRequestHandler`. */
-  readonly isUrgent?: boolean;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }
 
 /**
  * A client-streaming method. The access guard does not cover these, so the handler must authorize the caller.
  */
-export interface RpcStreamMethod<Server = RpcServer> {
+export interface RpcStreamMethod<Server = RpcServer> extends AdmissionTraits {
   readonly path: string;
   readonly access: "anyone" | "in the handler";
   readonly learnerServes: "all" | "none";
-  readonly isUrgent?: boolean;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => StreamRequestHandler;
 }

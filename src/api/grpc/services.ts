@@ -145,9 +145,6 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   ...reflectionMethods([...services, ...extensionServices]),
 ];
 
-/** The memory of a Lock or Election call, with its internal calls and watchers. */
-const waiterBytes = 6 * 1024;
-
 export function createRoutes(
   server: FullServer,
   health: HealthStatus,
@@ -163,12 +160,14 @@ export function createRoutes(
       .flatMap((service) => methodsOf(service))
       .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
   );
-  for (const { path, access, learnerServes, isUrgent, handler: handlerFor } of methods) {
+  for (const { path, access, learnerServes, isUrgent, keptBytes, isLogin, handler: handlerFor } of methods) {
     const handler = handlerFor(server, { waiters, health, backups });
     const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
     const kind = unaryPaths.has(path) ? "unary" : "stream";
-    const heldBytes = access === "in its own calls" ? waiterBytes : undefined;
-    routes.set(path, Object.assign(guard.guard(guarded, learnerServes, kind), { isUrgent, heldBytes }));
+    routes.set(
+      path,
+      Object.assign(guard.guard(guarded, learnerServes, kind), { isUrgent, keptBytes, isLogin }),
+    );
   }
   return routes;
 }

@@ -19,6 +19,22 @@ export function registerTransportMetrics(metrics: Metrics, transport: TransportS
     "Number of open client connections.",
     () => transport.counters.openHttp2Connections + transport.counters.openHttp1Connections,
   );
+  const { memory, requests, anonymous, responses, rejections } = transport.admission;
+  const byKind = (values: Record<string, number>) =>
+    Object.entries(values).map(([kind, value]) => [{ kind }, value] as const);
+  metrics.collected("gauge", "etclite_admission_bytes", "Estimated memory that clients hold.", () =>
+    byKind({
+      state: memory.keptBytes,
+      requests: requests.usedBytes + anonymous.usedBytes,
+      responses: responses.usedBytes,
+    }),
+  );
+  metrics.collected(
+    "counter",
+    "etclite_admission_rejections_total",
+    "Calls and watchers rejected, and connections closed, at a limit.",
+    () => byKind(rejections),
+  );
   countCalls(metrics, transport);
 }
 

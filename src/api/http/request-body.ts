@@ -1,4 +1,4 @@
-import { type Account, overheadBytes, overShareError } from "../../transport/admission/account.ts";
+import { type Account, overheadBytes } from "../../transport/admission/account.ts";
 import {
   MessageCharge,
   throttledBytesMax,
@@ -56,7 +56,7 @@ export async function* readBody(
         charge.reserve(Math.min(length, messageBytesMax));
       charge.receivedBytes = bytes;
       charge.set(heldBytes);
-      if (charge.exceedsShare) throw overShareError();
+      if (charge.exceedsShare) throw account.reject();
       if (charge.reservedBytes === 0 || charge.isGranted) continue;
       await new Promise<void>((resolve) => {
         wake = resolve;

@@ -7,17 +7,52 @@ import { encodeUtf8 } from "../../lib/utf8.ts";
  */
 export const bufferingHeader = "X-Accel-Buffering";
 
-/** Resolves in the next event-loop iteration if the time budget of this one is used up. */
-export function yieldIfOverBudget(): Promise<void> | undefined {
-  return systemClock.iterationBudget.isOver() ? new Promise<void>(systemClock.nextIteration) : undefined;
+/** Waiting conversions get this much of an iteration whose budget other work has used up. */
+const sliceMsMin = 1;
+/** One entry per HTTP exchange and direction at most, so admission limits its length. */
+const waiting: (() => void)[] = [];
+let isResuming = false;
+
+/** Whether a short conversion may run now, without `yieldIfOverBudget`. */
+export const isWithinBudget = (): boolean => !systemClock.iterationBudget.isOver();
+
+/**
+ * Resolves when the caller may do one step of work. Callers resume one at a time and in order, so that together they stay within
+ * the time budget of each event-loop iteration, however many there are.
+ */
+export function yieldIfOverBudget(): Promise<void> {
+  if (!isResuming) void resumeWaiting();
+  return new Promise((resolve) => waiting.push(resolve));
+}
+
+async function resumeWaiting(): Promise<void> {
+  isResuming = true;
+  await undefined;
+  for (let sliceEndMs = 0; waiting.length > 0; ) {
+    for (const resume of waiting.splice(0)) {
+      if (!isWithinBudget() && systemClock.monotonicMs() >= sliceEndMs) {
+        await new Promise<void>(systemClock.nextIteration);
+        sliceEndMs = systemClock.monotonicMs() + sliceMsMin;
+      }
+      resume();
+      // The caller's step runs before this loop continues.
+      await undefined;
+    }
+  }
+  isResuming = false;
+}
+
+/** Runs one step of work, at once if the time budget allows it. */
+export function runStep<T>(step: () => T): T | Promise<T> {
+  return isWithinBudget() ? step() : yieldIfOverBudget().then(step);
 }
 
 /** Runs `steps` to completion within the time budget of each event-loop iteration. */
 export async function runSteps<T>(steps: Steps<T>): Promise<T> {
   for (;;) {
+    await yieldIfOverBudget();
     const step = steps.next();
     if (step.done) return step.value;
-    await yieldIfOverBudget();
   }
 }
 
@@ -49,6 +84,7 @@ export function streamOf(
 export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
+  await yieldIfOverBudget();
   for (const chunk of source) {
     length += chunk.length;
     chunks.push(chunk);

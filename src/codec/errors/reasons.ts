@@ -125,6 +125,9 @@ const request = {
 export const reasons = { ...keyValue, ...lease, ...watch, ...member, ...auth, ...cluster, ...request };
 export type ErrorReason = keyof typeof reasons;
 
+/** etclite's form of `tooManyRequests` for a call that the memory limit rejects. */
+export const memoryShortText = `${request.tooManyRequests[1]} for the member's memory; retry later or raise --memory-limit`;
+
 /**
  * Maps an error text that was received from another process to its reason; undefined if etcd defines no such error.
  * Only this function, and its counterpart in the browser console, identify these errors by text.
@@ -133,5 +136,6 @@ export type ErrorReason = keyof typeof reasons;
  */
 export function parseReason(text: string, among?: readonly ErrorReason[]): ErrorReason | undefined {
   if (among) return among.find((reason) => text.includes(reasons[reason][1].replace(/^\w+: /, "")));
+  if (text === memoryShortText) return "tooManyRequests";
   return (Object.keys(reasons) as ErrorReason[]).find((reason) => reasons[reason][1] === text);
 }

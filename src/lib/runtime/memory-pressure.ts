@@ -54,6 +54,18 @@ export function noteGarbage(bytes: number): void {
   for (const poll of polls) poll();
 }
 
+/**
+ * Returns a function that measures anonymous memory after any collection that is due. Returns undefined unless
+ * `collectUnderPressure` is running: the figure would include any amount of garbage, or an application that embeds the server.
+ */
+export function memoryGauge(): (() => number) | undefined {
+  if (polls.size === 0) return undefined;
+  return () => {
+    for (const poll of polls) poll();
+    return anonymousBytes();
+  };
+}
+
 /** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
 export function collectUnderPressure(
   { limitBytes, collectAboveBytes }: PressureLimits,
@@ -98,7 +110,8 @@ export function collectUnderPressure(
   };
 }
 
-function anonymousBytes(): number {
+/** This process's `RssAnon`, or its resident set size on other systems than Linux. */
+export function anonymousBytes(): number {
   try {
     return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))![1]) * 1024;
   } catch {

@@ -1,8 +1,9 @@
 /** What the admission policy knows of one connection: whether it has an identity, its memory and its rate. */
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
-import { errors } from "../../codec/errors/table.ts";
+import { memoryShortText } from "../../codec/errors/reasons.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
+import { type Claim, type ClientMemory, claimWaitMs } from "./client-memory.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";
 import { MessageCharge, RequestAccount, type RequestBudget } from "./request-budget.ts";
 import type { ConnectionSendBudget, ServerSendBudget } from "./send-budget.ts";
@@ -11,6 +12,8 @@ const KiB = 1024;
 
 /** Measured memory of the objects behind a request, in addition to its head and its message. */
 export const overheadBytes = {
+  connection: 12 * KiB,
+  tls: 20 * KiB,
   chunk: KiB / 4,
   stream: KiB / 2,
   handler: KiB / 2,
@@ -22,6 +25,18 @@ export const overheadBytes = {
 const bytesPerUnit = 8 * KiB;
 /** Units that such a connection may use before it is made to wait. A health check or a login needs fewer. */
 const unitsPerCheck = 16;
+
+/** A connection that keeps no more than this may use the reserve, so that one greedy client cannot lock the others out. */
+const modestBytesMax = 96 * KiB;
+
+/** The methods that free or preserve something, by their gRPC or JSON path. */
+const releasingPath = /\/(unlock|resign|(lease)?(revoke|keepalive)|deleterange|compact(ion)?)$/i;
+
+/** Whether a call is admitted even if its connection has used up its share. */
+export const isReleasing = (path: string): boolean => releasingPath.test(path);
+
+/** What the policy has rejected or closed. */
+export type Rejected = "call" | "watcher" | "connection";
 
 /** Undefined if the caller has an identity. */
 export type Denial = EtcdError | undefined;
@@ -40,19 +55,30 @@ export interface AccountHost {
   readonly anonymous: RequestBudget;
   readonly responses: ServerSendBudget;
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
+  readonly memory: ClientMemory;
+  readonly rejections: Record<Rejected, number>;
+  /** Connections that were accepted while memory was short and keep no other state, oldest first. */
+  readonly surplus: Set<Account>;
+  /** The part of `memory.keptBytes` that belongs to connections without an identity. */
+  anonymousKeptBytes: number;
+  /** Like `memory.fits`, after closing connections without an identity if necessary. */
+  makeFit(bytes: number, mayUseReserve: boolean): boolean;
   /** The number of connections that `Account.pause` has paused. */
   pausedConnections: number;
   /** Returns whether another connection may have an identity, closing an idle one if necessary. */
   admitIdentified(): boolean;
 }
 
-/** The error of a request that exceeds its connection's share. */
-export const overShareError = (): EtcdError =>
-  new EtcdError(GrpcCode.resourceExhausted, errors.tooManyRequests.text, { reason: "tooManyRequests" });
-
 export class Account extends RequestAccount {
   readonly sendBudget: ConnectionSendBudget;
   readonly openedMs: number;
+  /** The number of open calls whose memory is kept. */
+  keptCalls = 0;
+  /** Called when `keptCalls` has grown. Set by the connection. */
+  onCallKept: (() => void) | undefined = undefined;
+  #keptBytes = 0;
+  /** Claims do not wait before this time, because one has just waited without success. */
+  #waitsFromMs = 0;
   readonly #host: AccountHost;
   readonly #authenticator: Authenticator | undefined;
   #units = 0;
@@ -68,6 +94,49 @@ export class Account extends RequestAccount {
     this.#checkedMs = this.openedMs;
     this.sendBudget = host.responses.open();
     if (isAnonymous) this.sendBudget.chargeTo((bytes) => this.charge(bytes));
+    this.keep(overheadBytes.connection);
+  }
+
+  /** Records long-lived state, or releases it if `bytes` is negative. It is never a reason to close the connection. */
+  keep(bytes: number): void {
+    if (this.isClosed) return;
+    this.#keptBytes += bytes;
+    this.#host.memory.keptBytes += bytes;
+    if (this.isAnonymous) this.#host.anonymousKeptBytes += bytes;
+  }
+
+  /** Keeps `bytes` if there is memory for them now. */
+  tryKeep(bytes: number): boolean {
+    const host = this.#host;
+    const isModest = this.#keptBytes + bytes <= modestBytesMax;
+    if (!(this.isAnonymous ? host.memory.fits(bytes, isModest) : host.makeFit(bytes, isModest))) return false;
+    this.keep(bytes);
+    host.surplus.delete(this);
+    return true;
+  }
+
+  /**
+   * Repeats a failed `tryKeep` for a short time, and passes the result to `done`. Returns a function that cancels the wait, or
+   * undefined if the caller may not wait and must reject its request.
+   */
+  waitToKeep(bytes: number, done: (isKept: boolean) => void): (() => void) | undefined {
+    const { memory, clock } = this.#host;
+    const claim: Claim = {
+      bytes,
+      tryTake: () => this.tryKeep(bytes),
+      done: (isKept) => {
+        if (!isKept) this.#waitsFromMs = clock.monotonicMs() + 5 * claimWaitMs;
+        done(isKept);
+      },
+    };
+    if (clock.monotonicMs() < this.#waitsFromMs || !memory.enqueue(claim)) return undefined;
+    return () => memory.withdraw(claim);
+  }
+
+  /** Counts a request for which there is no memory, and returns its error. */
+  reject(what: Rejected = "call"): EtcdError {
+    this.#host.rejections[what]++;
+    return new EtcdError(GrpcCode.resourceExhausted, memoryShortText, { reason: "tooManyRequests" });
   }
 
   /** Gives the connection an identity if `call` has one. Returns the error that denies a large message otherwise. */
@@ -98,10 +167,11 @@ export class Account extends RequestAccount {
   trust(): undefined {
     if (!this.isAnonymous || this.isClosed) return;
     if (!this.#host.admitIdentified()) {
-      this.evict("too many connections (see --memory-limit and the open file limit)");
+      this.evict("too many connections (see the open file limit)");
       return;
     }
     this.isAnonymous = false;
+    this.#host.anonymousKeptBytes -= this.#keptBytes;
     this.sendBudget.chargeTo(undefined);
     this.moveTo(this.#host.requests);
     const resume = this.#endPause();
@@ -142,7 +212,14 @@ export class Account extends RequestAccount {
     return paused.resume;
   }
 
+  override evict(reason: string): void {
+    if (!this.isClosed) this.#host.rejections.connection++;
+    super.evict(reason);
+  }
+
   override close(): void {
+    this.keep(-this.#keptBytes);
+    this.#host.surplus.delete(this);
     this.#endPause();
     super.close();
   }

@@ -31,6 +31,7 @@ describe("a connection that has used up its share", () => {
   const routes = new Map<string, GrpcHandler>([
     ...testRoutes,
     ["/test.Echo/Wait", { kind: "single", onRequest: (call) => void waiting.push(call) }],
+    ["/test.Echo/Unlock", testRoutes.get(unaryPath)!],
     ["/test.Echo/Urgent", { ...testRoutes.get(unaryPath)!, isUrgent: true }],
   ]);
   const options = {
@@ -53,7 +54,7 @@ describe("a connection that has used up its share", () => {
   };
   for (const [name, open] of Object.entries(ways)) {
     it(
-      `with ${name} may make only urgent calls, and delays no other`,
+      `with ${name} may make only urgent and releasing calls, and delays no other`,
       withClient(
         {},
         async (client, { server, port }) => {
@@ -65,6 +66,7 @@ describe("a connection that has used up its share", () => {
           for (const [id, path, status] of [
             [201, unaryPath, "8"],
             [203, "/test.Echo/Urgent", "0"],
+            [205, "/test.Echo/Unlock", "0"],
           ] as const) {
             client.call(id, path, padding);
             client.data(id, grpcMessage(Buffer.alloc(1)), true);
@@ -134,7 +136,7 @@ describe("connections without an identity", () => {
           others[count]!.call(1, unaryPath);
           await others[count]!.sync();
         }
-        assert.equal((await others[0]!.goaway()).text, "too many connections");
+        assert.equal((await others[0]!.goaway()).text, "too many connections (see the open file limit)");
         await assertServes(client, 3);
         for (const other of others) other.destroy();
       },

@@ -3,8 +3,9 @@
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
-import { Account, type AccountHost, type Authenticator } from "./account.ts";
-import { RequestBudget } from "./request-budget.ts";
+import { Account, type AccountHost, type Authenticator, overheadBytes } from "./account.ts";
+import { ClientMemory, type MemoryLimit } from "./client-memory.ts";
+import { type Overdraft, RequestBudget } from "./request-budget.ts";
 import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
 
 /** File descriptors reserved for the WAL, the database and peer connections, as in etcd. */
@@ -39,10 +40,17 @@ const idleGraceMs = 1_000;
 const burstConnections = 64;
 /** The fraction of the connections that may have an identity. The rest keeps health checks and logins possible. */
 const identifiedShare = 15 / 16;
+/** While memory is short, a connection without a call is replaced once it has been idle for this long. */
+const unusedMs = 60_000;
+/** Limits the time that one claim spends on closing connections. */
+const closedPerClaimMax = 32;
+const memoryShortReason = "too many connections for the member's memory (see --memory-limit)";
 
 export interface AdmissionLimits {
+  /** Without it, long-lived state is unlimited, and the budgets below are never exceeded. */
+  readonly memory?: MemoryLimit | undefined;
   readonly connectionsMax: number;
-  /** Memory for the requests, streams and watchers of connections with an identity. */
+  /** Memory for the requests of connections with an identity. */
   readonly requestBytes: number;
   /** Memory for everything that connections without an identity hold, including their responses. */
   readonly anonymousBytes: number;
@@ -71,7 +79,12 @@ export class Admission implements AccountHost {
   readonly anonymous: RequestBudget;
   readonly responses: ServerSendBudget;
   readonly clock: AccountHost["clock"];
+  readonly memory: ClientMemory;
+  readonly rejections = { call: 0, watcher: 0, connection: 0 };
+  readonly surplus = new Set<Account>();
+  anonymousKeptBytes = 0;
   pausedConnections = 0;
+  readonly #surplusMax: number;
   readonly #connectionsMax: number;
   readonly #servers: AdmittingServer[] = [];
 
@@ -88,8 +101,19 @@ export class Admission implements AccountHost {
     };
     this.clock = clock;
     this.#connectionsMax = connectionsMax;
-    this.requests = new RequestBudget(requestBytes, clock);
-    this.anonymous = new RequestBudget(anonymousBytes, clock);
+    const memory = new ClientMemory(limits.memory ?? { limitBytes: Number.POSITIVE_INFINITY }, clock);
+    this.memory = memory;
+    this.#surplusMax = memory.reserveBytes / overheadBytes.connection / 2;
+    const anonymous: Overdraft = {
+      mayHold: () => false,
+      tolerates: () => (memory.isCritical ? "none" : "small"),
+    };
+    const identified: Overdraft = {
+      mayHold: (bytes) => memory.isBelow("short", bytes),
+      tolerates: () => (memory.isBelow("high") ? "all" : anonymous.tolerates()),
+    };
+    this.requests = new RequestBudget(requestBytes, clock, limits.memory && identified);
+    this.anonymous = new RequestBudget(anonymousBytes, clock, limits.memory && anonymous);
     this.responses = new ServerSendBudget(clock, send);
   }
 
@@ -99,13 +123,47 @@ export class Admission implements AccountHost {
 
   /** Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or `Account.trust`. */
   open(isAnonymous: boolean, authenticator?: Authenticator): Account {
-    return new Account(this, isAnonymous, authenticator);
+    const fits = this.makeFit(overheadBytes.connection, true);
+    if (fits && this.surplus.size > 0) this.surplus.clear();
+    const isSurplus = !fits && !this.#closeIdle(unusedMs);
+    if (isSurplus && this.surplus.size >= this.#surplusMax) this.#closeSurplus();
+    const account = new Account(this, isAnonymous, authenticator);
+    if (isSurplus) this.surplus.add(account);
+    return account;
+  }
+
+  /** Closes the oldest surplus connection of the larger group, so that a flood without an identity replaces only itself. */
+  #closeSurplus(): void {
+    const all = [...this.surplus];
+    const anonymous = all.filter(({ isAnonymous }) => isAnonymous);
+    (anonymous.length > all.length / 2 ? anonymous : all)[0]?.evict(memoryShortReason);
+  }
+
+  makeFit(bytes: number, mayUseReserve: boolean): boolean {
+    const { memory, requests } = this;
+    for (let closed = 0; !memory.fits(bytes, mayUseReserve); closed++) {
+      if (requests.heldBytes > requests.maxBytes) requests.relieveLater();
+      const isFlood = this.anonymousKeptBytes > memory.reserveBytes || this.#undecided > this.#surplusMax;
+      if (!isFlood || closed === closedPerClaimMax || !this.#closeAnonymous(idleGraceMs, memoryShortReason))
+        return false;
+    }
+    return true;
+  }
+
+  get #undecided(): number {
+    let count = 0;
+    for (const server of this.#servers) count += server.undecidedConnections;
+    return count;
   }
 
   /** Returns whether a new connection may be accepted, closing another one if necessary. */
   admit(): boolean {
-    let open = this.requests.accounts.size + this.anonymous.accounts.size;
-    for (const server of this.#servers) open += server.undecidedConnections;
+    const undecided = this.#undecided;
+    if (undecided > this.#surplusMax && !this.#fitsUndecided(undecided)) {
+      this.rejections.connection++;
+      this.#servers.some((server) => server.closeOldestUndecided(0));
+    }
+    const open = this.requests.accounts.size + this.anonymous.accounts.size + this.#undecided;
     if (open < this.#connectionsMax) return true;
     // A flood of new connections may displace idle ones, but only until it has half of the limit.
     const mayCloseIdle =
@@ -118,17 +176,22 @@ export class Admission implements AccountHost {
     );
   }
 
+  /** Connections that have sent nothing take little memory, but each may start a TLS handshake at any time. */
+  #fitsUndecided(count: number): boolean {
+    return this.memory.fits((count * overheadBytes.connection) / 2, true);
+  }
+
   admitIdentified(): boolean {
     return this.requests.accounts.size < this.#connectionsMax * identifiedShare || this.#closeIdle(0);
   }
 
   /** Closes the oldest connection without an identity. Returns false if none is at least `minAgeMs` old. */
-  #closeAnonymous(minAgeMs: number): boolean {
+  #closeAnonymous(minAgeMs: number, reason = "too many connections (see the open file limit)"): boolean {
     const oldest = this.anonymous.accounts.values().next().value as Account | undefined;
     const ageMs = oldest === undefined ? 0 : this.clock.monotonicMs() - oldest.openedMs;
     if (this.#servers.some((server) => server.closeOldestUndecided(Math.max(ageMs, minAgeMs)))) return true;
     if (oldest === undefined || ageMs < minAgeMs) return false;
-    oldest.evict("too many connections");
+    oldest.evict(reason);
     return true;
   }
 

@@ -5,38 +5,108 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
-import type { GrpcCall } from "../grpc.ts";
-import { type Account, overheadBytes } from "./account.ts";
+import type { GrpcCall, GrpcHandler } from "../grpc.ts";
+import { type Account, isReleasing, overheadBytes } from "./account.ts";
 import { MessageCharge, throttledBytesMax } from "./request-budget.ts";
 import { ReadReservation } from "./send-budget.ts";
 
-/** The message of a single-request call, from its arrival until the handler no longer holds it. */
+/** A call as its transport sees it. */
+interface TransportCall extends GrpcCall {
+  /** What the transport has charged to the connection for the open call. */
+  readonly openBytes: number;
+}
+
+/** The memory of a call, from the arrival of its only message, or the start of its stream, until the handler has finished. */
 export class AdmittedRequest {
+  readonly #account: Account;
   readonly #charge: MessageCharge;
+  readonly #bytes: number;
   /** Set while the handler has not started. */
   #cancelWait: (() => void) | undefined = undefined;
+  /** Set while the call counts as long-lived state instead of against the request budget. */
+  #kept: { readonly bytes: number; readonly openBytes: number } | undefined = undefined;
 
-  private constructor(charge: MessageCharge) {
+  private constructor(account: Account, charge: MessageCharge, bytes: number) {
+    this.#account = account;
     this.#charge = charge;
+    this.#bytes = bytes;
   }
 
   /** Whether the handler may start at once, and the message be charged only if it is still running afterwards. Most gets are not. */
-  static isTrivial({ sendBudget }: Account, bytes: number): boolean {
-    return bytes <= throttledBytesMax && !sendBudget.callMustWait;
+  static isTrivial({ sendBudget }: Account, handler: GrpcHandler, bytes: number): boolean {
+    return bytes <= throttledBytesMax && handler.keptBytes === undefined && !sendBudget.callMustWait;
   }
 
-  /** Charges a message of `bytes`. Returns undefined if the connection has used up its share and the call is not urgent. */
-  static of(account: Account, bytes: number, isUrgent: boolean): AdmittedRequest | undefined {
-    const charge = MessageCharge.forHandler(account, bytes + overheadBytes.handler, isUrgent);
-    return charge && new AdmittedRequest(charge);
+  /** Charges a message of `bytes`. Returns undefined if the connection has used up its share and the call may be rejected. */
+  static of(account: Account, bytes: number, isUrgent: boolean, path = ""): AdmittedRequest | undefined {
+    const totalBytes = bytes + overheadBytes.handler;
+    const charge =
+      MessageCharge.forHandler(account, totalBytes, isUrgent) ??
+      (isReleasing(path) ? MessageCharge.forHandler(account, totalBytes, true) : undefined);
+    return charge && new AdmittedRequest(account, charge, totalBytes);
   }
 
-  /** Runs `start`, which must not throw, once the connection has capacity for another response. */
-  defer({ sendBudget }: Account, start: () => void): void {
-    this.#cancelWait = sendBudget.waitFor("call", () => {
+  /** For a call with a stream of requests, whose handler charges what it holds of them. */
+  static ofStream(account: Account): AdmittedRequest {
+    return new AdmittedRequest(account, new MessageCharge(account), 0);
+  }
+
+  /**
+   * Runs `start`, which must not throw, once there is memory for a long-lived call and the connection has capacity for another
+   * response. Fails the call if memory stays short.
+   */
+  admit(call: TransportCall, handler: GrpcHandler, start?: () => void): void {
+    const account = this.#account;
+    const run = () => {
       this.#cancelWait = undefined;
-      start();
-    });
+      start?.();
+    };
+    const proceed = () => {
+      if (start === undefined || handler.isUrgent === true || !account.sendBudget.callMustWait) run();
+      else this.#cancelWait = account.sendBudget.waitFor("call", run);
+    };
+    // Without an identity, only a login has a reason to last.
+    const keep = () =>
+      account.isAnonymous && !handler.isLogin ? proceed() : this.#keep(call, handler, proceed);
+    const check = handler.keptBytes === undefined || handler.isLogin ? undefined : account.identify(call);
+    if (handler.keptBytes === undefined) proceed();
+    else if (check instanceof Promise) void check.then(() => (call.isOver ? this.release() : keep()));
+    else keep();
+  }
+
+  #keep(call: TransportCall, handler: GrpcHandler, proceed: () => void): void {
+    const account = this.#account;
+    const { openBytes } = call;
+    const bytes = openBytes + this.#bytes + handler.keptBytes!;
+    const done = (isKept: boolean) => {
+      if (!isKept) return call.fail(account.reject());
+      this.#kept = { bytes, openBytes };
+      this.#charge.release();
+      account.charge(-openBytes);
+      account.keptCalls++;
+      account.onCallKept?.();
+      proceed();
+    };
+    if (account.tryKeep(bytes)) done(true);
+    // Logins and lease renewals then count as short calls.
+    else if (handler.isUrgent || handler.isLogin) proceed();
+    else {
+      if (handler.kind === "stream") call.pause();
+      this.#cancelWait = account.waitToKeep(bytes, (isKept) => {
+        done(isKept);
+        if (isKept) call.resume();
+      });
+      if (this.#cancelWait === undefined) done(false);
+    }
+  }
+
+  #releaseKept(): void {
+    const kept = this.#kept;
+    if (kept === undefined) return;
+    this.#kept = undefined;
+    this.#account.keptCalls--;
+    this.#account.keep(-kept.bytes);
+    this.#account.charge(kept.openBytes);
   }
 
   /**
@@ -45,14 +115,19 @@ export class AdmittedRequest {
    * handler stops waiting for a token, so a connection without an identity is charged in either case.
    */
   onCancelled(isHandlerListening: boolean, headBytes: number): void {
-    const isFreed = isHandlerListening && !this.#charge.account.isAnonymous;
+    const isFreed = this.#bytes === 0 || (isHandlerListening && !this.#account.isAnonymous);
     if (isFreed || this.#cancelWait !== undefined) this.release();
-    else this.#charge.abandon(headBytes);
+    else
+      this.#charge.abandon(
+        headBytes + (this.#kept === undefined ? 0 : this.#kept.bytes - this.#kept.openBytes),
+      );
+    this.#releaseKept();
   }
 
   /** Idempotent. */
   release(): void {
     this.#cancelWait?.();
+    this.#releaseKept();
     this.#charge.release();
   }
 }

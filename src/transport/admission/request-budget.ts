@@ -1,6 +1,6 @@
 /**
- * Counts the memory that connections make the server hold, other than responses, and divides it fairly. docs/operations/memory.md
- * states the rules.
+ * Counts the memory that connections make the server hold, other than responses and long-lived state, and divides it fairly.
+ * docs/operations/memory.md states the rules.
  *
  * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a *reservation* of its
  * full size, so an admitted message can always complete.
@@ -26,7 +26,7 @@ const reservedShares = { first: 3 / 8, small: 1 / 4, further: 1 / 6 };
  * closed until `relieved` is reached.
  */
 const heldShares = { throttle: 1 / 8, reject: 3 / 4, relieved: 7 / 8 };
-/** Reservations, throttling and windows use at most this much of a larger budget. The rest is for streams and watchers. */
+/** Reservations, throttling and windows use at most this much of a larger budget. The rest is for streams. */
 const messageBytesMax = 768 * KiB * KiB;
 /** A connection whose messages hold no more than this is never throttled. */
 const throttleExemptBytes = 16 * KiB;
@@ -53,6 +53,17 @@ export function streamWindowBytesMax(maxBytes: number): number {
 
 type BudgetClock = Pick<Clock, "after" | "nextIteration" | "monotonicMs">;
 
+/** What one small request holds, such as a login or a health check. */
+const smallRequestBytes = 16 * KiB;
+
+/** Lets a budget be exceeded while the process has the memory. */
+export interface Overdraft {
+  /** Whether a connection above its share may hold `bytes` more. */
+  mayHold(bytes: number): boolean;
+  /** The held bytes that are no reason to close connections: all, those of one small request per connection, or none. */
+  tolerates(): "all" | "small" | "none";
+}
+
 /** The memory of one group of connections. */
 export class RequestBudget {
   readonly maxBytes: number;
@@ -64,6 +75,8 @@ export class RequestBudget {
   heldMessageBytes = 0;
   /** The part of `heldBytes` that handlers hold for closed connections. Closing further connections does not free it. */
   closedBytes = 0;
+  /** The part of `heldBytes` within the first `smallRequestBytes` of each open account. */
+  smallBytes = 0;
   reservedBytes = 0;
   /** The number of accounts that hold any bytes. */
   holders = 0;
@@ -77,8 +90,10 @@ export class RequestBudget {
   #isGrantScheduled = false;
   #isCheckScheduled = false;
   #isReliefScheduled = false;
+  readonly #overdraft: Overdraft | undefined;
 
-  constructor(maxBytes: number, clock: BudgetClock) {
+  constructor(maxBytes: number, clock: BudgetClock, overdraft?: Overdraft) {
+    this.#overdraft = overdraft;
     this.maxBytes = maxBytes;
     this.messageBytes = Math.min(maxBytes, messageBytesMax);
     this.clock = clock;
@@ -110,7 +125,8 @@ export class RequestBudget {
     const limitBytes = this.maxBytes * heldShares.reject;
     if (this.heldBytes + bytes <= limitBytes) return true;
     const shareBytes = Math.max(shareBytesMin, limitBytes / (this.holders + 1));
-    return account.heldBytes + bytes <= (this.#isClogged ? 12 * KiB : shareBytes);
+    if (this.#isClogged) return account.heldBytes + bytes <= 12 * KiB;
+    return account.heldBytes + bytes <= shareBytes || this.#overdraft?.mayHold(bytes) === true;
   }
 
   /** Whether `account` may reserve `bytes` now. */
@@ -121,9 +137,16 @@ export class RequestBudget {
     return this.reservedBytes === 0 || this.reservedBytes + bytes <= this.messageBytes * share;
   }
 
+  /** The held bytes that count toward closing connections. */
+  get #countedBytes(): number {
+    const tolerated = this.#overdraft?.tolerates();
+    if (tolerated === "all") return 0;
+    return this.heldBytes - this.closedBytes - (tolerated === "small" ? this.smallBytes : 0);
+  }
+
   /** Closes connections in the next event-loop iteration, or sooner if they keep adding. Call it when over the limit. */
   relieveLater(): void {
-    if (this.heldBytes - this.closedBytes > this.maxBytes * 1.25) queueMicrotask(() => this.#relieve());
+    if (this.#countedBytes > this.maxBytes * 1.25) queueMicrotask(() => this.#relieve());
     if (this.#isReliefScheduled) return;
     this.#isReliefScheduled = true;
     this.clock.nextIteration(() => {
@@ -137,15 +160,16 @@ export class RequestBudget {
    * a large request in passing is not chosen.
    */
   #relieve(): void {
-    if (this.heldBytes - this.closedBytes <= this.maxBytes) return;
-    const bytesMin = this.maxBytes / this.holders / 2;
+    if (this.#countedBytes <= this.maxBytes) return;
+    const sparedBytes = this.#overdraft?.tolerates() === "small" ? smallRequestBytes : 0;
+    const bytesMin = Math.max(sparedBytes, this.maxBytes / this.holders / 2);
     const holders = [...this.accounts].filter(({ heldBytes }) => heldBytes >= bytesMin);
     const nowMs = this.clock.monotonicMs();
     for (const account of holders) account.staleSinceMs ??= nowMs;
     const weight = (account: RequestAccount) =>
       account.heldBytes * (nowMs - account.staleSinceMs! + checkIntervalMs);
     for (const account of holders.sort((a, b) => weight(b) - weight(a))) {
-      if (this.heldBytes - this.closedBytes > this.maxBytes * heldShares.relieved)
+      if (this.#countedBytes > this.maxBytes * heldShares.relieved)
         account.evict("the connection holds too much of the server's memory (see --memory-limit)");
     }
   }
@@ -277,6 +301,9 @@ export class RequestAccount {
     const { budget, heldBytes } = this;
     this.heldBytes += bytes;
     budget.heldBytes += bytes;
+    if (!this.isClosed)
+      budget.smallBytes +=
+        Math.min(this.heldBytes, smallRequestBytes) - Math.min(heldBytes, smallRequestBytes);
     if (heldBytes === 0) budget.holders++;
     if (this.heldBytes === 0) budget.holders--;
     if (bytes < 0) this.staleSinceMs = undefined;
@@ -311,6 +338,7 @@ export class RequestAccount {
   close(): void {
     if (this.isClosed) return;
     this.#change(this.#messageBytes - this.heldBytes);
+    this.budget.smallBytes -= Math.min(this.heldBytes, smallRequestBytes);
     this.isClosed = true;
     this.queued.clear();
     this.budget.accounts.delete(this);

@@ -1,6 +1,6 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { type Denial, overheadBytes, overShareError } from "../admission/account.ts";
+import { type Denial, overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";
 import { largeResponseBytes } from "../admission/send-budget.ts";
@@ -89,10 +89,11 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   }
 
   override get overheadBytes(): number {
-    const { handler } = this.#plan.route;
-    return handler.kind === "stream"
-      ? overheadBytes.streamingCall
-      : (handler.heldBytes ?? overheadBytes.stream);
+    return this.#plan.route.handler.kind === "stream" ? overheadBytes.streamingCall : overheadBytes.stream;
+  }
+
+  get openBytes(): number {
+    return this.head.sizeBytes + this.overheadBytes;
   }
 
   override get isUrgent(): boolean {
@@ -111,6 +112,9 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     if (route.handler.kind !== "stream") return;
     try {
       this.#sink = route.handler.open(this);
+      if (this.isOver) return;
+      this.#admitted = AdmittedRequest.ofStream(this.connection.account);
+      this.#admitted.admit(this, route.handler);
     } catch (cause) {
       this.#onHandlerError(cause);
     }
@@ -135,7 +139,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     if (this.#buffer !== buffer) return;
     // A reservation, if it is granted at once, covers the bytes.
     this.refillWindow();
-    if (buffer.exceedsShare && !this.isUrgent) this.#fail(overShareError());
+    if (buffer.exceedsShare && !this.isUrgent) this.#fail(this.connection.account.reject());
   }
 
   #openBuffer(): MessageBuffer {
@@ -226,20 +230,18 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
 
   #dispatch(handler: SingleRequestHandler, message: Uint8Array): void {
     const { account } = this.connection;
-    if (AdmittedRequest.isTrivial(account, message.length)) {
+    if (AdmittedRequest.isTrivial(account, handler, message.length)) {
       handler.onRequest(this, message);
       if (!this.isOver) this.#admitted = AdmittedRequest.of(account, message.length, true);
       return;
     }
-    const isUrgent = handler.isUrgent === true;
-    this.#admitted = AdmittedRequest.of(account, message.length, isUrgent);
-    if (this.#admitted === undefined) this.fail(overShareError());
-    else if (isUrgent || !account.sendBudget.callMustWait) handler.onRequest(this, message);
-    else this.#dispatchLater(handler, message);
+    this.#admitted = AdmittedRequest.of(account, message.length, handler.isUrgent === true, this.path);
+    if (this.#admitted === undefined) this.fail(account.reject());
+    else this.#dispatchOnceAdmitted(handler, message);
   }
 
-  #dispatchLater(handler: SingleRequestHandler, message: Uint8Array): void {
-    this.#admitted!.defer(this.connection.account, () => {
+  #dispatchOnceAdmitted(handler: SingleRequestHandler, message: Uint8Array): void {
+    this.#admitted!.admit(this, handler, () => {
       try {
         handler.onRequest(this, message);
       } catch (cause) {

@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
-import type { Account } from "../admission/account.ts";
+import { type Account, isReleasing } from "../admission/account.ts";
 import { type ConnectionSendBudget, notReadingReason } from "../admission/send-budget.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import { BdpPing } from "./bdp-ping.ts";
@@ -104,6 +104,7 @@ export class Http2Connection {
     sendBudget.spill = (isStalled) => {
       for (const stream of this.streams.values()) stream.spill(isStalled);
     };
+    account.onCallKept = () => this.receiving.allowStreamsBeside(account.keptCalls);
     account.onEvicted = (reason) => this.#evict(reason);
     const { limits, timers } = environment;
     this.input = new Input(this);
@@ -141,7 +142,7 @@ export class Http2Connection {
     socket.on("end", () => this.#onSocketClosed());
     socket.on("close", () => this.#onSocketClosed());
     this.frames.settings([
-      [settingMaxConcurrentStreams, limits.maxConcurrentStreams],
+      [settingMaxConcurrentStreams, this.receiving.streamsMax],
       [settingInitialWindowSize, limits.streamWindowBytes],
       [settingMaxHeaderListSize, limits.maxHeaderListBytes],
     ]);
@@ -201,7 +202,7 @@ export class Http2Connection {
 
   /** Opens a stream for a request whose headers are complete. */
   openStream(id: number, head: RequestHead, isEnd: boolean): void {
-    if (this.#drainState.rejectsNewStreams || this.streams.size >= this.limits.maxConcurrentStreams) {
+    if (this.#drainState.rejectsNewStreams || this.streams.size >= this.receiving.streamsMax) {
       this.environment.counters.streamsRefused++;
       throw new StreamError(id, ErrorCode.refusedStream, "too many streams");
     }
@@ -210,10 +211,10 @@ export class Http2Connection {
     if (this.isClosing) return;
     const bytes = head.sizeBytes + stream.overheadBytes;
     this.account.spend(1, head.sizeBytes);
-    if (!this.account.mayHold(bytes) && !stream.isUrgent) {
+    if (!this.account.mayHold(bytes) && !stream.isUrgent && !isReleasing(head.path)) {
       counters.streamsRefused++;
       this.guard.onControlFrame(head.sizeBytes / rejectedBytesPerControlFrame);
-      this.frames.headers(id, application.overShareResponse(head), true);
+      this.frames.headers(id, application.overShareResponse(head, this.account.reject()), true);
       throw new StreamError(id, ErrorCode.refusedStream, "the connection has used up its share of memory");
     }
     counters.streamsOpened++;

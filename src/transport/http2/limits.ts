@@ -7,8 +7,10 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 export interface ConnectionLimits {
-  /** SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
+  /** The highest SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
+  /** Its initial value. It grows with the long-lived calls, so that they cannot use up the streams of short ones. */
+  readonly maxShortStreams: number;
   /**
    * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream before a reservation is granted (see
    * ../admission/request-budget.ts). A larger request costs a round trip.
@@ -70,7 +72,8 @@ export interface ConnectionLimits {
 }
 
 export const defaultConnectionLimits: ConnectionLimits = {
-  maxConcurrentStreams: 65_536,
+  maxConcurrentStreams: 2 ** 30,
+  maxShortStreams: 65_536,
   streamWindowBytes: 256 * KiB,
   connectionWindowBytes: 16 * MiB,
   maxHeaderListBytes: 64 * KiB,

@@ -7,6 +7,7 @@ import {
   ErrorCode,
   Http2ConnectionError,
   settingInitialWindowSize,
+  settingMaxConcurrentStreams,
 } from "./protocol.ts";
 import type { StreamTable } from "./stream-table.ts";
 
@@ -25,6 +26,8 @@ interface ReceiveConnection {
 export class ReceiveWindow {
   /** The current SETTINGS_INITIAL_WINDOW_SIZE. */
   streamBytes: number;
+  /** The current SETTINGS_MAX_CONCURRENT_STREAMS. */
+  streamsMax: number;
   readonly #connection: ReceiveConnection;
   #sizeBytes = defaultInitialWindow;
   #availableBytes = defaultInitialWindow;
@@ -37,6 +40,16 @@ export class ReceiveWindow {
   constructor(connection: ReceiveConnection) {
     this.#connection = connection;
     this.streamBytes = connection.limits.streamWindowBytes;
+    this.streamsMax = Math.min(connection.limits.maxShortStreams, connection.limits.maxConcurrentStreams);
+  }
+
+  /** Raises `streamsMax` once `longLived` streams take a quarter of those meant for short calls. */
+  allowStreamsBeside(longLived: number): void {
+    const { maxShortStreams, maxConcurrentStreams } = this.#connection.limits;
+    if (this.streamsMax >= Math.min(longLived + (maxShortStreams * 3) / 4, maxConcurrentStreams)) return;
+    this.streamsMax = Math.min(longLived + maxShortStreams, maxConcurrentStreams);
+    this.#unacknowledgedSettings++;
+    this.#connection.frames.settings([[settingMaxConcurrentStreams, this.streamsMax]]);
   }
 
   /** The connection window is that of one stream until the client has used half of it. Most never do, and it cannot be taken back. */

@@ -6,7 +6,7 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-import { overheadBytes, overShareError } from "../admission/account.ts";
+import { overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { metadataBytes } from "../admission/credentials.ts";
 import { largeResponseBytes, type PendingResponse } from "../admission/send-budget.ts";
@@ -107,7 +107,15 @@ export class LocalCall implements GrpcCall {
       this.#guard(() => {
         this.#sink = open.call(this.#handler, this);
       });
+      if (this.isOver || this.parentPath !== undefined) return;
+      this.#admitted = this.peer.account && AdmittedRequest.ofStream(this.peer.account);
+      this.#admitted?.admit(this, this.#handler);
     }
+  }
+
+  /** What the HTTP exchange of this call has charged to its connection. */
+  get openBytes(): number {
+    return overheadBytes.exchange + metadataBytes(this.metadata);
   }
 
   // ---- client side ----
@@ -125,7 +133,10 @@ export class LocalCall implements GrpcCall {
    * Runs a unary call, and returns what `convert` makes of its response or error. The result is a promise only
    * if the handler does not respond at once. The response stays charged to the send budget until `release` or `next`.
    */
-  invoke<T>(message: Uint8Array, convert: (outcome: MessageParts | EtcdError) => T): T | Promise<T> {
+  invoke<T>(
+    message: Uint8Array,
+    convert: (outcome: MessageParts | EtcdError) => T | Promise<T>,
+  ): T | Promise<T> {
     this.#deliver(message);
     if (this.isOver) return convert(this.#takeOutcome());
     return new Promise((resolve, reject) => {
@@ -160,7 +171,7 @@ export class LocalCall implements GrpcCall {
   #dispatch(handler: SingleRequestHandler, message: Uint8Array): void {
     const start = () => this.#guard(() => handler.onRequest(this, message));
     const { account } = this.peer;
-    if (account === undefined || AdmittedRequest.isTrivial(account, message.length)) {
+    if (account === undefined || AdmittedRequest.isTrivial(account, handler, message.length)) {
       start();
       if (account !== undefined && !this.isOver)
         this.#admitted = AdmittedRequest.of(account, message.length, true);
@@ -168,10 +179,10 @@ export class LocalCall implements GrpcCall {
     }
     // An internal call belongs to a call that has been admitted, and may be needed to undo that call's effects.
     const isUrgent = handler.isUrgent === true || this.parentPath !== undefined;
-    this.#admitted = AdmittedRequest.of(account, message.length, isUrgent);
-    if (this.#admitted === undefined) this.fail(overShareError());
-    else if (isUrgent || !account.sendBudget.callMustWait) start();
-    else this.#admitted.defer(account, start);
+    this.#admitted = AdmittedRequest.of(account, message.length, isUrgent, this.path);
+    if (this.#admitted === undefined) this.fail(account.reject());
+    else if (isUrgent) start();
+    else this.#admitted.admit(this, handler, start);
   }
 
   /** The handler has finished with the request. */
@@ -252,10 +263,7 @@ export class LocalCall implements GrpcCall {
 
   #cancelWith(status: EtcdError): void {
     this.release();
-    this.#admitted?.onCancelled(
-      this.#onCancel.length > 0,
-      overheadBytes.exchange + metadataBytes(this.metadata),
-    );
+    this.#admitted?.onCancelled(this.#onCancel.length > 0, this.openBytes);
     this.#finish(status);
     this.#notifyCancelled();
   }

@@ -58,6 +58,17 @@ describe("a caller without an identity", () => {
     assert.match(client.fieldsOf(await client.frameOf(1, 1))["grpc-message"]!, /user name is empty/);
   });
 
+  it("is rejected before a message that is not small is decoded", async () => {
+    const { error } = await call(await server.readingClient(), putPath, Buffer.alloc(2_000, 0xff));
+    assert.match(error, /user name is empty/);
+    const body = JSON.stringify({ key: Array(100).fill({}) });
+    for (const path of ["/v3/kv/put", "/v3/watch", putPath]) {
+      const init = { method: "POST", body, headers: { "Content-Type": "application/json" } };
+      const response = await fetch(`http://127.0.0.1:${server.port}${path}`, init);
+      assert.match(await response.text(), /user name is empty/, path);
+    }
+  });
+
   it("is rejected early in a large message: WebSocket", async () => {
     const client = await WebSocketClient.open(server.port, "/v3/kv/put");
     client.send(clientFrame(1, Buffer.alloc(1_000_000)).subarray(0, 70_000));
@@ -123,7 +134,7 @@ describe("an incomplete WebSocket message", () => {
 
 describe("a connection with too many watchers", () => {
   it("gets no more of them until it cancels one, while it and others are still served", async () => {
-    const server = await BoundedServer.start(limits, 1024 * 1024);
+    const server = await BoundedServer.start(limits, 1024 * 1024, 6 * 1024 * 1024);
     after(() => server.stop());
     const [greedy, other] = [await server.readingClient(), await server.readingClient()];
     const watchPath = "/etcdserverpb.Watch/Watch";
@@ -133,8 +144,11 @@ describe("a connection with too many watchers", () => {
       return decode("WatchResponse", message).cancel_reason;
     };
     for (const client of [greedy, other]) client.call(1, watchPath);
-    for (let count = 0; count < 100; count++) greedy.data(1, create, false);
-    assert.match(await reasonOf(greedy, 100), /too many watchers/);
+    for (let count = 1; count <= 100; count++) {
+      greedy.data(1, create, false);
+      await reasonOf(greedy, count);
+    }
+    assert.match(await reasonOf(greedy, 100), /too many requests.*--memory-limit/);
     other.data(1, create, false);
     assert.equal(await reasonOf(other, 1), "");
     assert.equal((await call(greedy, putPath, put)).error, "");
@@ -144,5 +158,31 @@ describe("a connection with too many watchers", () => {
     assert.equal(await reasonOf(greedy, 104), "");
     for (const client of [greedy, other]) client.reset(1);
     await waitFor("all memory to be released", () => server.ports.heldRequestBytes === 0);
+  });
+});
+
+describe("a connection with more lock waiters than the request budget has streams for", () => {
+  it("can still write and unlock, and leaves nothing charged", async () => {
+    const server = await BoundedServer.start(limits, 128 * 1024, 64 * 1024 * 1024);
+    after(() => server.stop());
+    const client = await server.readingClient();
+    const { memory } = server.ports.admission;
+    const idleBytes = memory.keptBytes;
+    const lock = ["/v3lockpb.Lock/Lock", encode("LockRequest", { name: key })] as const;
+    const holder = decode("LockResponse", (await call(client, ...lock)).message!);
+    const waiters: number[] = [];
+    while (waiters.length < 50) {
+      nextId += 2;
+      waiters.push(nextId);
+      client.unary(nextId, ...lock);
+      assert.equal((await call(client, putPath, put)).error, "");
+    }
+    assert.equal((await call(client, "/v3lockpb.Lock/Unlock", encode("UnlockRequest", holder))).error, "");
+    assert.equal((await client.response(waiters.shift()!)).trailers["grpc-status"], "0");
+    for (const id of waiters) client.reset(id);
+    await waitFor(
+      "all memory to be released",
+      () => server.ports.heldRequestBytes === 0 && memory.keptBytes === idleBytes,
+    );
   });
 });

@@ -42,6 +42,7 @@ export class BoundedServer {
   static async start(
     sendLimits: SendLimits = limits,
     requestBytes = 256 * KiB * KiB,
+    limitBytes?: number,
   ): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
@@ -57,7 +58,7 @@ export class BoundedServer {
         keepaliveIntervalMs: 0,
         keepaliveTimeoutMs: 20_000,
       },
-      admission: { send: sendLimits, requestBytes },
+      admission: { send: sendLimits, requestBytes, memory: limitBytes ? { limitBytes } : undefined },
       authenticator: createAuthenticator(server),
     });
     const { port } = await ports.listen("http://127.0.0.1:0");

@@ -19,6 +19,8 @@ const attemptsMax = 10;
 export const authenticateMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/Authenticate",
   access: "anyone",
+  isLogin: true,
+  keptBytes: 3 * 1024,
   learnerServes: "none",
   handler: authenticateHandler,
 };

@@ -5,12 +5,13 @@ import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
 import { firstOf } from "../waiters/waiter.ts";
-import { concurrencyHandler, type WaiterQueue } from "../waiters/waiter-queue.ts";
+import { concurrencyHandler, type WaiterQueue, waiterBytes } from "../waiters/waiter-queue.ts";
 
 /** Election.Campaign: responds once the caller is the leader. */
 export const campaignMethod: RpcMethod = {
   path: "/v3electionpb.Election/Campaign",
   access: "in its own calls",
+  keptBytes: waiterBytes,
   learnerServes: "none",
   handler: (_server, { waiters }) => campaignHandler(waiters),
 };

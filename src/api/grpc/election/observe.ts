@@ -11,11 +11,12 @@ import type { ClusterSource } from "../rpc-server.ts";
 import type { InternalClient } from "../waiters/internal-client.ts";
 import type { KeyWatch } from "../waiters/key-watch.ts";
 import { firstOf } from "../waiters/waiter.ts";
-import { asUnknown, type WaiterQueue } from "../waiters/waiter-queue.ts";
+import { asUnknown, type WaiterQueue, waiterBytes } from "../waiters/waiter-queue.ts";
 
 export const observeMethod: RpcMethod<ClusterSource> = {
   path: "/v3electionpb.Election/Observe",
   access: "in its own calls",
+  keptBytes: waiterBytes,
   learnerServes: "none",
   handler: (server, { waiters }) => observeHandler(server, waiters),
 };

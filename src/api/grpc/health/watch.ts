@@ -10,6 +10,7 @@ import type { HealthStatus } from "./health-status.ts";
 export const healthWatchMethod: RpcMethod = {
   path: "/grpc.health.v1.Health/Watch",
   access: "anyone",
+  keptBytes: 512,
   learnerServes: "none",
   handler: (_server, { health }) => watchHandler(health),
 };

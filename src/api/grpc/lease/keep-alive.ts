@@ -34,6 +34,7 @@ const operationsPerYield = 1024;
 export const keepAliveMethod: RpcStreamMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseKeepAlive",
   access: "in the handler",
+  keptBytes: 512,
   learnerServes: "none",
   isUrgent: true,
   handler: keepAliveHandler,

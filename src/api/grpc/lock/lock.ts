@@ -2,7 +2,7 @@
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
-import { concurrencyHandler, type WaiterQueue } from "../waiters/waiter-queue.ts";
+import { concurrencyHandler, type WaiterQueue, waiterBytes } from "../waiters/waiter-queue.ts";
 
 const sessionExpired = () => new EtcdError(GrpcCode.unknown, "mutex: session is expired");
 
@@ -10,6 +10,7 @@ const sessionExpired = () => new EtcdError(GrpcCode.unknown, "mutex: session is 
 export const lockMethod: RpcMethod = {
   path: "/v3lockpb.Lock/Lock",
   access: "in its own calls",
+  keptBytes: waiterBytes,
   learnerServes: "none",
   handler: (_server, { waiters }) => lockHandler(waiters),
 };

@@ -23,8 +23,8 @@ import { InternalClient } from "./internal-client.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { enqueueWaiter, firstOf, read, removeWaiter, type Waiter } from "./waiter.ts";
 
-/** Maximum number of waiting calls. */
-const waitingMax = 10_000;
+/** The memory of a waiting call, with its internal calls and watchers. */
+export const waiterBytes = 6 * 1024;
 /** TTL of the lease granted to callers that supply none, as in etcd. */
 const defaultLeaseSeconds = 60;
 /** An abandoned waiter blocks all later ones, so its removal is retried. */
@@ -55,7 +55,6 @@ const internalPeer = { address: "internal", secure: true };
 export class WaiterQueue {
   readonly #server: WaiterQueueServer;
   readonly #routes: GrpcRoutes;
-  #waiting = 0;
 
   constructor(server: WaiterQueueServer, routes: GrpcRoutes) {
     this.#server = server;
@@ -152,8 +151,6 @@ export class WaiterQueue {
     waiter: Waiter,
     createLostError: () => EtcdError,
   ): Promise<ResponseHeader> {
-    if (this.#waiting >= waitingMax) throw errors.tooManyRequests();
-    this.#waiting++;
     const watch = this.watchFor(call);
     try {
       for (;;) {
@@ -175,7 +172,6 @@ export class WaiterQueue {
       }
     } finally {
       watch.close();
-      this.#waiting--;
     }
   }
 

@@ -10,6 +10,7 @@ import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange, isAdmin, mayRead } from "../../../state/auth/permission.ts";
 import type { WatchHub } from "../../../state/mvcc/watch/watch-hub.ts";
 import { type WatchStream, watcherBytes } from "../../../state/mvcc/watch/watch-stream.ts";
+import type { Account } from "../../../transport/admission/account.ts";
 import { AdmittedRequest } from "../../../transport/admission/backpressure.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts";
 import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
@@ -22,6 +23,7 @@ import { WatchResponseWriter } from "./response-writer.ts";
 export const watchMethod: RpcStreamMethod<WatchService> = {
   path: "/etcdserverpb.Watch/Watch",
   access: "in the handler",
+  keptBytes: 512,
   learnerServes: "all",
   handler: watchHandler,
 };
@@ -40,8 +42,6 @@ const smallestKey = Uint8Array.of(0);
 /** Errors that etcd passes on as the cancel reason. It reports all others as permission denied. */
 const reportedErrors = ["invalidAuthToken", "authOldRevision", "userEmpty"] as const;
 
-const tooManyWatchers = "etclite: too many watchers on this connection; cancel some or raise --memory-limit";
-
 class WatchHandler {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
@@ -55,8 +55,9 @@ class WatchHandler {
   #progressTimer: Timer | undefined;
   /** The memory of the watchers that is charged to the connection. */
   #chargedBytes = 0;
-  /** Requests received while an earlier request waits for its token to be verified. */
+  /** Requests received while an earlier request waits for memory, or for its token to be verified. */
   #waiting: Uint8Array[] | undefined;
+  #cancelMemoryWait: (() => void) | undefined;
 
   constructor(server: WatchService, call: GrpcCall) {
     this.#server = server;
@@ -64,7 +65,7 @@ class WatchHandler {
     this.#pinnedCall = pinStreamStart(server, call);
     const resume = () => {
       if (!this.#responses.flush()) return;
-      call.resume();
+      if (this.#waiting === undefined) call.resume();
       this.#stream.drained();
     };
     this.#responses = new WatchResponseWriter(server, call, resume, () => this.#close());
@@ -112,33 +113,39 @@ class WatchHandler {
   }
 
   #createIfAllowed(create: WatchCreateRequest, bytes: number): void {
-    if (!this.#server.auth.enabled) {
-      this.#create(create, undefined);
-      return;
-    }
+    const pending = this.#tryCreate(create, true);
+    if (pending !== undefined) this.#pauseFor(pending, bytes);
+  }
+
+  /** Returns a promise if the request has to wait. */
+  #tryCreate(create: WatchCreateRequest, needsMemory: boolean): Promise<void> | undefined {
+    if (!this.#server.auth.enabled) return this.#create(create, undefined, needsMemory);
     try {
       const caller = callerOf(this.#server, this.#pinnedCall);
-      if (caller instanceof Promise) this.#createAfterAuth(create, bytes, caller);
-      else this.#createFor(create, caller);
+      if (!(caller instanceof Promise)) return this.#createFor(create, caller, needsMemory);
+      return caller
+        .then((known) => this.#createFor(create, known, needsMemory))
+        .catch((error: unknown) => this.#reject(create, error));
     } catch (error) {
       this.#reject(create, error);
+      return undefined;
     }
   }
 
-  #createAfterAuth(create: WatchCreateRequest, bytes: number, caller: Promise<Caller | undefined>): void {
+  #pauseFor(pending: Promise<void>, bytes: number): void {
     this.#waiting = [];
     this.#call.pause();
     const { account } = this.#call.peer;
     const request = account && AdmittedRequest.of(account, bytes, true);
-    caller
-      .then((known) => this.#createFor(create, known))
-      .catch((error: unknown) => this.#reject(create, error))
+    pending
+      .catch((error: unknown) => this.#call.fail(statusOfStream(error)))
       .finally(() => {
         request?.release();
         const waiting = this.#waiting ?? [];
         this.#waiting = undefined;
-        this.#call.resume();
+        this.#charge();
         for (const message of waiting) this.onMessage(message);
+        if (this.#waiting === undefined) this.#call.resume();
       });
   }
 
@@ -146,12 +153,12 @@ class WatchHandler {
    * Authorizes the range that will actually be watched: a range end of one zero byte means all keys from
    * `key` on, not a single key.
    */
-  #createFor(create: WatchCreateRequest, caller: Caller | undefined): void {
-    if (this.#stream.closed) return;
+  #createFor(create: WatchCreateRequest, caller: Caller | undefined, needsMemory: boolean) {
+    if (this.#stream.closed) return undefined;
     this.#username = caller?.username;
     const key = create.key.length === 0 ? smallestKey : create.key;
     if (create.startRevision >= 0) checkRange(this.#server.auth.state, caller, key, create.rangeEnd);
-    this.#create(create, caller);
+    return this.#create(create, caller, needsMemory);
   }
 
   /**
@@ -190,14 +197,42 @@ class WatchHandler {
     this.#responses.rejected(goStatusText(known ? error : errors.permissionDenied()));
   }
 
-  #create(create: WatchCreateRequest, caller: Caller | undefined): void {
-    const { filters, key, rangeEnd, startRevision } = create;
+  #create(
+    create: WatchCreateRequest,
+    caller: Caller | undefined,
+    needsMemory: boolean,
+  ): Promise<void> | undefined {
     const { account } = this.#call.peer;
-    // The margin leaves a connection with many watchers some of its share for requests.
-    if (account?.mayHold(watcherBytes(key, rangeEnd) + account.heldBytes / 4) === false) {
-      this.#responses.rejected(tooManyWatchers);
-      return;
+    if (account !== undefined && needsMemory) {
+      const bytes = watcherBytes(create.key, create.rangeEnd);
+      if (!account.tryKeep(bytes)) return this.#waitForMemory(account, create, bytes);
+      this.#chargedBytes += bytes;
     }
+    this.#start(create, caller);
+    this.#charge();
+    return undefined;
+  }
+
+  /** The request is authorized again afterwards, because permissions may change meanwhile. */
+  #waitForMemory(account: Account, create: WatchCreateRequest, bytes: number): Promise<void> | undefined {
+    const reject = () => void this.#responses.rejected(account.reject("watcher").message);
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const cancel = account.waitToKeep(bytes, resolve);
+    if (cancel === undefined) return reject();
+    this.#cancelMemoryWait = () => {
+      cancel();
+      resolve(false);
+    };
+    return promise.then((isKept) => {
+      this.#cancelMemoryWait = undefined;
+      if (isKept) this.#chargedBytes += bytes;
+      if (this.#stream.closed) return undefined;
+      return isKept ? this.#tryCreate(create, false) : reject();
+    });
+  }
+
+  #start(create: WatchCreateRequest, caller: Caller | undefined): void {
+    const { filters, startRevision } = create;
     if (startRevision > 0 && startRevision <= this.#server.store.revision) this.#responses.expectReplay();
     const created = this.#stream.create({
       ...create,
@@ -208,7 +243,6 @@ class WatchHandler {
       this.#responses.rejected(created.cancelReason);
       return;
     }
-    this.#charge();
     this.#responses.created(created.id);
     if (!this.#isRegistered) {
       this.#isRegistered = true;
@@ -235,6 +269,7 @@ class WatchHandler {
   }
 
   #close(): void {
+    this.#cancelMemoryWait?.();
     this.#progressTimer?.cancel();
     this.#stream.close();
     this.#responses.close();
@@ -243,7 +278,7 @@ class WatchHandler {
 
   #charge(): void {
     const { heldBytes } = this.#stream;
-    this.#call.peer.account?.charge(heldBytes - this.#chargedBytes);
+    this.#call.peer.account?.keep(heldBytes - this.#chargedBytes);
     this.#chargedBytes = heldBytes;
   }
 }

@@ -19,6 +19,7 @@ import {
   inOneChunk,
 } from "../../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
+import { RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
@@ -26,9 +27,10 @@ import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import {
   bufferingHeader,
+  isWithinBudget,
   type Measured,
   measure,
-  runSteps,
+  runStep,
   streamOf,
   yieldIfOverBudget,
 } from "../text-stream.ts";
@@ -116,7 +118,7 @@ function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8A
     message = isOneMessage ? body.subarray(messagePrefixBytes) : undefined;
   }
   if (message !== undefined && protocol.isJson) {
-    message = parseIfSmall(schemaOf(method.input), message);
+    message = isWithinBudget() ? parseIfSmall(schemaOf(method.input), message) : undefined;
   }
   return message !== undefined && message.length <= options.maxReceiveBytes ? message : undefined;
 }
@@ -125,7 +127,9 @@ function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8A
 async function forwardRequests(exchange: Exchange, request: HttpRequest): Promise<void> {
   const { call, method, protocol, options } = exchange;
   const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
-  const decode = (message: Uint8Array) => (protocol.isJson ? toProtobuf(exchange, message) : message);
+  const converter = new RequestConverter(request, call);
+  const decode = (message: Uint8Array) =>
+    protocol.isJson ? toProtobuf(exchange, converter, message) : message;
   let only: Uint8Array | undefined;
   const envelopes = new Deframer();
   const base64 = protocol.isBase64 ? new Base64Decoder() : undefined;
@@ -178,8 +182,13 @@ const protocolError = (problem: string) =>
 const cardinalityError = (count: string) =>
   new EtcdError(GrpcCode.unimplemented, `protocol error: expected one request message, got ${count}`);
 
-async function toProtobuf({ method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
-  const message = await runSteps(
+async function toProtobuf(
+  { method, options }: Exchange,
+  converter: RequestConverter,
+  json: Uint8Array,
+): Promise<Uint8Array> {
+  const message = await converter.convert(
+    json,
     parseDocument(schemaOf(method.input), json, jsonBytesMax(options.maxReceiveBytes)),
   );
   if (message.length > options.maxReceiveBytes)
@@ -188,7 +197,11 @@ async function toProtobuf({ method, options }: Exchange, json: Uint8Array): Prom
 }
 
 /** Responds once the first response message is known. `first` is undefined if the call ended without one. */
-function respond(exchange: Exchange, first: MessageParts | undefined): HttpResponse {
+function respond(exchange: Exchange, first: MessageParts | undefined): HttpResponse | Promise<HttpResponse> {
+  return exchange.protocol.isJson ? runStep(() => responseOf(exchange, first)) : responseOf(exchange, first);
+}
+
+function responseOf(exchange: Exchange, first: MessageParts | undefined): HttpResponse {
   const { call, method, protocol } = exchange;
   if (method.kind === "unary" && first !== undefined && sizeOf(first) <= singleStepBytesMax) {
     call.release();

@@ -24,16 +24,18 @@ import {
   PreparedHead,
 } from "../../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
-import { needsIdentity, readBody } from "../request-body.ts";
+import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import {
   bufferingHeader,
+  isWithinBudget,
   joinChunks,
   measure,
-  runSteps,
+  runStep,
   streamOf,
   yieldIfOverBudget,
 } from "../text-stream.ts";
+import { RequestConverter } from "./convert-request.ts";
 import { gatewayPaths } from "./paths.ts";
 import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
 import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
@@ -82,6 +84,7 @@ class GatewayExchange {
   readonly #isPlain: boolean;
   readonly #peer: Peer;
   readonly #metadata: Metadata;
+  #converter: RequestConverter | undefined;
 
   /** @throws EtcdError InvalidArgument for a malformed timeout. */
   constructor(request: HttpRequest, peer: Peer, method: ServiceMethod, options: GatewayOptions) {
@@ -106,9 +109,7 @@ class GatewayExchange {
     const { body } = this.#request;
     const json = body.peek();
     const message =
-      json && !needsIdentity(this.#peer, json)
-        ? parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf)
-        : undefined;
+      json && isWithinBudget() ? parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf) : undefined;
     if (message !== undefined) {
       body.cancel();
       return this.#respondTo(message);
@@ -123,7 +124,7 @@ class GatewayExchange {
     if (message.length > maxReceiveBytes) throw messageTooLarge(message.length, maxReceiveBytes);
     const call = this.#open();
     if (this.#method.kind === "unary")
-      return call.invoke(message, (outcome) => this.#unaryResponse(call, outcome));
+      return call.invoke(message, (outcome) => runStep(() => this.#unaryResponse(call, outcome)));
     void call.send(message);
     return this.#streamingResponse(call);
   }
@@ -163,8 +164,8 @@ class GatewayExchange {
         await call.send(message);
         if (call.isOver) return;
       }
-    } catch {
-      // Half-closed below.
+    } catch (error) {
+      if (this.#converter?.isDenied) call.fail(EtcdError.from(error));
     }
     call.halfClose();
   }
@@ -174,11 +175,18 @@ class GatewayExchange {
     const splitter = new ValueSplitter(messageBytesMax);
     const call = { path: this.#method.path, metadata: this.#metadata, peer: this.#peer };
     const options = { call, messageBytesMax, partialBytes: () => splitter.partialBytes };
+    // A request that has to wait should do so with its identity.
+    void this.#peer.account?.identify(call);
+    this.#converter = new RequestConverter(this.#request, call);
     for await (const chunk of readBody(this.#request, options)) {
       if (chunk === undefined) break;
       for (const text of splitter.push(chunk)) {
         if (text === undefined) await yieldIfOverBudget();
-        else yield await runSteps(parseMessage(schemaOf(this.#method.input), text, this.#bytesOf));
+        else
+          yield await this.#converter.convert(
+            text.bytes,
+            parseMessage(schemaOf(this.#method.input), text, this.#bytesOf),
+          );
       }
     }
     splitter.end();
@@ -250,7 +258,7 @@ class GatewayExchange {
     const output = schemaOf(this.#method.output);
     const options = { ...this.#writeOptions, escapeHtml: true };
     if (sizeOf(message) <= singleStepBytesMax) {
-      return Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]);
+      return runStep(() => Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]));
     }
     function* chunks(): Generator<Uint8Array> {
       yield lineStart;

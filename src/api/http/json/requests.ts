@@ -21,9 +21,9 @@ import { invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
 /** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
 export type BytesOf = (text: string) => Uint8Array | undefined;
 
-/** Converting a request of up to this size takes a few milliseconds at most. */
-const singleStepBytesMax = 8 * 1024;
-const messagesPerStep = 256;
+/** Converting a request within both limits takes less than a millisecond. */
+const small = { bytes: 8 * 1024, values: 64 };
+const messagesPerStep = 64;
 const valuesPerStep = 2048;
 /** Above this size, a text or a string is processed one pass per step. */
 const passBytesMax = 256 * 1024;
@@ -34,9 +34,17 @@ const passBytesMax = 256 * 1024;
  */
 export const jsonBytesMax = (maxReceiveBytes: number): number => 2 * maxReceiveBytes + 64 * 1024;
 
+/** Whether `json` is cheap to convert. The time depends on the number of values, each of which follows `,`, `[` or `{`. */
+export function isSmall(json: Uint8Array): boolean {
+  if (json.length > small.bytes) return false;
+  let values = 0;
+  for (let at = 0; at < json.length; at++) if (json[at] === 0x2c || (json[at]! | 0x20) === 0x7b) values++;
+  return values <= small.values;
+}
+
 /** Like `parseDocument`, in one step. Returns undefined if `json` is too large for that, or invalid. */
 export function parseIfSmall(desc: DescMessage, json: Uint8Array, bytesOf?: BytesOf): Uint8Array | undefined {
-  if (json.length > singleStepBytesMax) return undefined;
+  if (!isSmall(json)) return undefined;
   try {
     return finish(parseDocument(desc, json, jsonBytesMax(0), bytesOf));
   } catch {

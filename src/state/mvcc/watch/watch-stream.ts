@@ -15,7 +15,7 @@ const firstKey = "\0";
 
 /** The measured memory of a watcher of the keys from `from` to `to`. */
 export const watcherBytes = (from: ArrayLike<unknown>, to: ArrayLike<unknown> | undefined): number =>
-  1024 + from.length + (to?.length ?? 0);
+  384 + from.length + (to?.length ?? 0);
 
 /** The part of the hub that a stream calls. */
 export interface StreamOwner {

@@ -5,7 +5,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { WebSocket } from "ws-library";
-import { type Account, overheadBytes, overShareError } from "../../admission/account.ts";
+import { type Account, overheadBytes } from "../../admission/account.ts";
 import { MessageCharge, unreservedBytesMax } from "../../admission/request-budget.ts";
 import type { Peer } from "../../grpc.ts";
 import { CompleteResponse, type HttpRequestHead, type HttpResponse } from "../../http.ts";
@@ -130,7 +130,7 @@ export class WebSocketConnection implements BodySource {
       else charge.reserve(limits.maxMessageBytes);
     }
     charge.set(charge.receivedBytes + retainedBytes + parts * overheadBytes.chunk);
-    if (charge.exceedsShare && !this.#isBlocked) this.#deny(overShareError());
+    if (charge.exceedsShare && !this.#isBlocked) this.#deny(account.reject());
     onBuffered();
   }
 

@@ -1,0 +1,135 @@
+/**
+ * Decides from the process's real memory whether clients may keep more long-lived state: connections, open streams, watchers, lock
+ * waiters and logins. Estimates set a minimum, and bridge the time between two measurements.
+ * docs/operations/memory.md states the rules.
+ */
+import type { Clock } from "../../lib/clock.ts";
+
+const KiB = 1024;
+
+/** What heavy load takes besides the quarter of the limit for caches and queues: garbage, copies and the backend's thread. */
+const loadBytes = 32 * KiB * KiB;
+
+/** The thresholds for a limit, in bytes. */
+const levelsOf = (limitBytes: number) => ({
+  /** Measured use above which the rest is needed for short calls. */
+  short: (limitBytes * 3) / 4 - loadBytes,
+  /** Measured use that only live data reaches, because it triggers a full collection. */
+  high: (limitBytes * 3) / 4,
+  critical: (limitBytes * 7) / 8,
+  /** Estimated state that is admitted unless memory is critical. etcd needs more than the limit minus 32 MiB for as much. */
+  promised: ((limitBytes - loadBytes) * 3) / 7,
+  /** Estimated state that is admitted whatever else has filled the memory. */
+  guaranteed: limitBytes / 8,
+});
+
+/** A measurement is repeated after this time, or after claims of this size. */
+const sample = { ms: 10, bytes: 256 * KiB };
+/** How long a claim waits for a garbage collection or for a burst to pass. Shorter than the timeout of etcdctl. */
+export const claimWaitMs = 2_000;
+const retryMs = 50;
+const claimsPerRetry = 128;
+
+export interface MemoryLimit {
+  readonly limitBytes: number;
+  /** Returns the process's anonymous memory. Without it, estimates decide. */
+  readonly measure?: (() => number) | undefined;
+}
+
+/** A request for memory that has to wait. */
+export interface Claim {
+  readonly bytes: number;
+  /** Takes the memory if it is available. */
+  tryTake(): boolean;
+  done(isTaken: boolean): void;
+}
+
+export class ClientMemory {
+  /** The estimated size of all long-lived state. */
+  keptBytes = 0;
+  /** Additional state for connections that keep little. It also limits the waiting claims. */
+  readonly reserveBytes: number;
+  readonly #levels: ReturnType<typeof levelsOf>;
+  readonly #measure: MemoryLimit["measure"];
+  readonly #clock: Pick<Clock, "monotonicMs" | "after">;
+  /** The `keptBytes` at which memory would be short. It stays while memory is short, so that released state can be replaced. */
+  #capacityBytes = 0;
+  #usedBytes = 0;
+  #sampledMs = Number.NEGATIVE_INFINITY;
+  #unsampledBytes = 0;
+  /** Waiting claims and their deadlines, oldest first. */
+  readonly #claims = new Map<Claim, number>();
+  #claimedBytes = 0;
+  #isRetryScheduled = false;
+
+  constructor(limit: MemoryLimit, clock: Pick<Clock, "monotonicMs" | "after">) {
+    this.#levels = levelsOf(limit.limitBytes);
+    this.#measure = limit.measure;
+    this.#clock = clock;
+    this.reserveBytes = limit.limitBytes / 32;
+  }
+
+  get isCritical(): boolean {
+    return this.#sample(0) > this.#levels.critical;
+  }
+
+  /** Whether a measurement is below `level` and no claim is waiting. `bytes` are about to be used. */
+  isBelow(level: "short" | "high", bytes = 0): boolean {
+    return (
+      this.#measure !== undefined && this.#claims.size === 0 && this.#sample(bytes) < this.#levels[level]
+    );
+  }
+
+  /** Whether `bytes` more state may be kept. */
+  fits(bytes: number, mayUseReserve: boolean): boolean {
+    const { guaranteed, promised, critical } = this.#levels;
+    const wantedBytes = this.keptBytes + bytes - (mayUseReserve ? this.reserveBytes : 0);
+    if (wantedBytes <= guaranteed) return true;
+    return this.#sample(bytes) <= critical && wantedBytes <= Math.max(promised, this.#capacityBytes);
+  }
+
+  /** Returns a recent measurement, or 0 if there is none. */
+  #sample(claimedBytes: number): number {
+    const measure = this.#measure;
+    if (measure === undefined) return 0;
+    this.#unsampledBytes += claimedBytes;
+    if (this.#unsampledBytes >= sample.bytes || this.#clock.monotonicMs() - this.#sampledMs >= sample.ms) {
+      this.#usedBytes = measure();
+      this.#sampledMs = this.#clock.monotonicMs();
+      this.#unsampledBytes = 0;
+      const freeBytes = this.#levels.short - this.#usedBytes;
+      if (freeBytes > 0) this.#capacityBytes = this.keptBytes + freeBytes;
+    }
+    return this.#usedBytes;
+  }
+
+  /** Retries `claim` for `claimWaitMs`. Returns false instead if too many are waiting. */
+  enqueue(claim: Claim): boolean {
+    if (this.#claimedBytes > this.reserveBytes) return false;
+    this.#claims.set(claim, this.#clock.monotonicMs() + claimWaitMs);
+    this.#claimedBytes += claim.bytes;
+    this.#retryLater();
+    return true;
+  }
+
+  withdraw(claim: Claim): void {
+    if (this.#claims.delete(claim)) this.#claimedBytes -= claim.bytes;
+  }
+
+  #retryLater(): void {
+    if (this.#isRetryScheduled || this.#claims.size === 0) return;
+    this.#isRetryScheduled = true;
+    this.#clock.after(retryMs, () => {
+      this.#isRetryScheduled = false;
+      this.#retryLater();
+      let count = 0;
+      for (const [claim, deadlineMs] of this.#claims) {
+        if (++count > claimsPerRetry) return;
+        const isTaken = claim.tryTake();
+        if (!isTaken && this.#clock.monotonicMs() < deadlineMs) continue;
+        this.withdraw(claim);
+        claim.done(isTaken);
+      }
+    });
+  }
+}
