@@ -21,6 +21,7 @@ jobs:
           - suite: backup
           - suite: browser
             apt: libnss3-tools postgresql
+          - suite: capacity --limits 64,128
           - suite: chart
             apt: postgresql
           - suite: clients

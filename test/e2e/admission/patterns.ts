@@ -181,6 +181,15 @@ function abandonedRequests({ clientPort }: Target): void {
   }
 }
 
+/** Short transactions with many values, which take long to convert. */
+function denseJson({ clientPort }: Target, token?: string): void {
+  const body = JSON.stringify({ success: Array(400).fill({ request_range: {} }) });
+  const request = postHead("/v3/kv/txn", body.length, token) + body;
+  keep(300, clientPort, (socket) => {
+    socket.on("data", () => setTimeout(() => socket.write(request), 1_000)).write(request);
+  });
+}
+
 /** The patterns of the first group need no credentials. Those of the second are open to anyone while authentication is disabled. */
 export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   scrapes: ({ metricsPort }) => pages(metricsPort, "/metrics", true),
@@ -208,6 +217,7 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
     keep(300, clientPort, (socket) => http2(socket, true) && socket.write(Buffer.concat(frames)));
   },
   "connect-pieces": (target) => connectPieces(target),
+  "dense-json": (target) => denseJson(target),
   "bad-tokens": ({ clientPort }) => {
     const [head, body] = [grpcHead(putPath, "bad"), putOf(10)];
     keep(2, clientPort, (socket) => {
@@ -233,11 +243,12 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   "user-slow-uploads": (target) => slowUploads(target, 10, target.token),
   "user-decoded-headers": (target) => largeHeads(target, target.token),
   "user-connect-pieces": (target) => connectPieces(target, target.token),
+  "user-dense-json": (target) => denseJson(target, target.token),
   "user-watchers": ({ clientPort, token }) => {
     const create = grpcMessage(encode("WatchRequest", { create_request: { key: Buffer.alloc(4_000, "w") } }));
     keep(1, clientPort, (socket) => {
       socket.write(http2(socket, true).stream(grpcHead(watchPath, token), none, false));
-      every(20, socket, () => times(10, () => frameBytes(0, 0, 1, create)));
+      every(20, socket, () => times(50, () => frameBytes(0, 0, 1, create)));
     });
   },
   "user-unread-gets": ({ clientPort, token }) => {
@@ -256,6 +267,3 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
     );
   },
 };
-
-/** These make a member read hundreds of megabytes for a user. That is real load, so the bound on latency does not apply. */
-export const heavyPatterns: readonly string[] = ["user-unread-gets", "user-unread-replays"];

@@ -1,8 +1,8 @@
 /**
  * `npm run suite -- admission`: three members with `--memory-limit 128MiB` and authentication. While each pattern runs against
  * the leader, and then all of them together, anonymous memory stays below the limit, the leader does not change, no lease is
- * lost, no request of a well-behaved client fails, and that client's p99 stays within three times its undisturbed value
- * (except under `heavyPatterns`).
+ * lost, no request of a well-behaved client fails, and that client's p99 stays below one heartbeat interval. The last needs an
+ * otherwise idle host.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -23,21 +23,22 @@ import { freePort } from "../../framework/ports.ts";
 import { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { setUpSuite } from "../../framework/suite.ts";
-import { heavyPatterns, largeKey, patterns, type Target } from "./patterns.ts";
+import { largeKey, patterns, type Target } from "./patterns.ts";
 
 const names = Object.keys(patterns);
 const { binary, dir, options } = setUpSuite(
   "admission",
   {
     seconds: { type: "string", default: "20" },
-    only: { type: "string", default: "each,all,all-and-heavy" },
+    only: { type: "string", default: "each,all" },
   },
   `  --seconds N      the duration of each check (default: 20)
-  --only NAME,...  the checks to run; NAME+NAME runs patterns together. Names: ${names.join(", ")}, each (of these in turn), all, all-and-heavy`,
+  --only NAME,...  the checks to run; NAME+NAME runs patterns together. Names: ${names.join(", ")}, each (of these in turn), all`,
 );
 const report = new Report({ prefix: "admission" });
 const MiB = 1024 * 1024;
 const durationMs = Number(options.seconds) * 1000;
+const heartbeatMs = 100;
 const root = { name: "root", password: "secret" };
 
 const ports: { peer: number; metrics: number }[] = [];
@@ -170,30 +171,15 @@ async function run(selected: readonly string[]) {
     assert.ok(selected.length === 0 || attack.exitCode === null, "the pattern has stopped");
     assert.ok(peakBytes < 128 * MiB, "anonymous memory exceeds the limit");
     assert.deepEqual(await leadership(), before, "the leader has changed");
-    return p99Ms;
+    assert.ok(p99Ms < heartbeatMs, "p99 exceeds the heartbeat interval");
   } finally {
     attack.kill();
   }
 }
 
-const groups: Record<string, readonly string[]> = {
-  all: names.filter((name) => !heavyPatterns.includes(name)),
-  "all-and-heavy": names,
-};
-let undisturbedMs = Number.NaN;
-const measureUndisturbed = async () => {
-  undisturbedMs = await run([]);
-};
-await report.check("undisturbed", measureUndisturbed, durationMs + 60_000);
-for (const name of options.only.split(",").flatMap((name) => (name === "each" ? names : name))) {
-  const check = async () => {
-    const selected = groups[name] ?? name.split("+");
-    const p99Ms = await run(selected);
-    if (selected.some((pattern) => heavyPatterns.includes(pattern))) return;
-    assert.ok(p99Ms <= 3 * undisturbedMs, `p99 exceeds three times ${undisturbedMs.toFixed(1)} ms`);
-  };
-  await report.check(name, check, durationMs + 60_000);
-}
+await report.check("undisturbed", () => run([]), durationMs + 60_000);
+for (const name of options.only.split(",").flatMap((name) => (name === "each" ? names : name)))
+  await report.check(name, () => run(name === "all" ? names : name.split("+")), durationMs + 60_000);
 await Promise.all(servers.map((server) => server.kill()));
 report.finish();
 process.exit();

@@ -212,7 +212,7 @@ export const guarantees: readonly Guarantee[] = [
     title: "Admission",
     statement: "The tested patterns of abuse neither exceed the memory limit nor starve another client.",
     method:
-      "One pattern of abuse at a time runs against the leader of three members with a limit of 128 MiB. The limit, the leader and all leases must hold, and another client's p99 latency may at most triple, except under the two patterns of an authenticated user who reads no responses.",
+      "One pattern of abuse at a time runs against the leader of three members with a limit of 128 MiB. The limit, the leader and all leases must hold, no request of another client may fail, and its p99 latency must stay below one heartbeat interval (100 ms).",
     command: suite("admission --only each --seconds 10"),
     ...checks("checks"),
     schedule: "alone",
@@ -221,7 +221,7 @@ export const guarantees: readonly Guarantee[] = [
     title: "Combined abuse",
     statement: "The same holds for all patterns at once.",
     method: "As for Admission.",
-    command: suite("admission --only all,all-and-heavy"),
+    command: suite("admission --only all"),
     ...checks("checks"),
     schedule: "alone",
   },

@@ -76,24 +76,29 @@ export function burst(clients: Clients): Promise<void> {
   );
 }
 
+export function writeObjects(clients: Clients): Promise<void> {
+  const value = randomBytes(objectBytes);
+  return repeat(clients, { count: objects / 10, callers: 50 }, (client, index) => {
+    const keys = Array.from({ length: 10 }, (_, at) => objectKey(index * 10 + at));
+    return putMany(client, keys, value);
+  });
+}
+
+export function listPages(clients: Clients): Promise<void> {
+  return repeat(clients, { count: 80, callers: 40 }, async (client, index) => {
+    const range = { ...objectRange, key: objectKey((index * 500) % objects), limit: 500n };
+    const response = await callKv(client, "Range", encode(RangeRequestSchema, range));
+    assert.equal(fromBinary(RangeResponseSchema, response).kvs.length, 500);
+  });
+}
+
 /** In order: the lists and the replay read what the first workload wrote. */
 export const workloads: Readonly<
   Record<string, (clients: Clients, urls: readonly string[]) => Promise<unknown>>
 > = {
-  "100 MB of 5 kB objects, with a watcher": (clients) => {
-    const value = randomBytes(objectBytes);
-    const writes = repeat(clients, { count: objects / 10, callers: 50 }, (client, index) => {
-      const keys = Array.from({ length: 10 }, (_, at) => objectKey(index * 10 + at));
-      return putMany(client, keys, value);
-    });
-    return Promise.all([writes, watchObjects(clients[0]!, objects)]);
-  },
-  "40 concurrent pages of 2.5 MB": (clients) =>
-    repeat(clients, { count: 80, callers: 40 }, async (client, index) => {
-      const range = { ...objectRange, key: objectKey((index * 500) % objects), limit: 500n };
-      const response = await callKv(client, "Range", encode(RangeRequestSchema, range));
-      assert.equal(fromBinary(RangeResponseSchema, response).kvs.length, 500);
-    }),
+  "100 MB of 5 kB objects, with a watcher": (clients) =>
+    Promise.all([writeObjects(clients), watchObjects(clients[0]!, objects)]),
+  "40 concurrent pages of 2.5 MB": listPages,
   "a list and a snapshot of 100 MB": async ([client]) => {
     const list = await callKv(client!, "Range", encode(RangeRequestSchema, objectRange));
     assert.equal(fromBinary(RangeResponseSchema, list).kvs.length, objects);
