@@ -143,7 +143,7 @@ export class Admission implements AccountHost {
     const { memory, requests } = this;
     for (let closed = 0; !memory.fits(bytes, mayUseReserve); closed++) {
       if (requests.heldBytes > requests.maxBytes) requests.relieveLater();
-      const isFlood = this.anonymousKeptBytes > memory.reserveBytes || this.#undecided > this.#surplusMax;
+      const isFlood = this.anonymousKeptBytes > memory.reserveBytes;
       if (!isFlood || closed === closedPerClaimMax || !this.#closeAnonymous(idleGraceMs, memoryShortReason))
         return false;
     }
@@ -159,10 +159,7 @@ export class Admission implements AccountHost {
   /** Returns whether a new connection may be accepted, closing another one if necessary. */
   admit(): boolean {
     const undecided = this.#undecided;
-    if (undecided > this.#surplusMax && !this.#fitsUndecided(undecided)) {
-      this.rejections.connection++;
-      this.#servers.some((server) => server.closeOldestUndecided(0));
-    }
+    if (undecided > this.#surplusMax && !this.#fitsUndecided(undecided)) this.#closeUndecided(0);
     const open = this.requests.accounts.size + this.anonymous.accounts.size + this.#undecided;
     if (open < this.#connectionsMax) return true;
     // A flood of new connections may displace idle ones, but only until it has half of the limit.
@@ -178,7 +175,7 @@ export class Admission implements AccountHost {
 
   /** Connections that have sent nothing take little memory, but each may start a TLS handshake at any time. */
   #fitsUndecided(count: number): boolean {
-    return this.memory.fits((count * overheadBytes.connection) / 2, true);
+    return this.makeFit((count * overheadBytes.connection) / 2, true);
   }
 
   admitIdentified(): boolean {
@@ -189,13 +186,23 @@ export class Admission implements AccountHost {
   #closeAnonymous(minAgeMs: number, reason = "too many connections (see the open file limit)"): boolean {
     const oldest = this.anonymous.accounts.values().next().value as Account | undefined;
     const ageMs = oldest === undefined ? 0 : this.clock.monotonicMs() - oldest.openedMs;
-    if (this.#servers.some((server) => server.closeOldestUndecided(Math.max(ageMs, minAgeMs)))) return true;
+    if (this.#closeUndecided(Math.max(ageMs, minAgeMs))) return true;
     if (oldest === undefined || ageMs < minAgeMs) return false;
     oldest.evict(reason);
     return true;
   }
 
+  #closeUndecided(minAgeMs: number): boolean {
+    return this.#closeOne((server) => server.closeOldestUndecided(minAgeMs));
+  }
+
   #closeIdle(minAgeMs: number): boolean {
-    return this.#servers.some((server) => server.closeOldestIdle(minAgeMs));
+    return this.#closeOne((server) => server.closeOldestIdle(minAgeMs));
+  }
+
+  #closeOne(close: (server: AdmittingServer) => boolean): boolean {
+    const isClosed = this.#servers.some(close);
+    if (isClosed) this.rejections.connection++;
+    return isClosed;
   }
 }

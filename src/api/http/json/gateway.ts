@@ -106,10 +106,24 @@ class GatewayExchange {
       void this.#sendAll(call);
       return this.#streamingResponse(call);
     }
+    if (isWithinBudget()) return this.#respondToBody();
+    this.#identify();
+    return yieldIfOverBudget()
+      .then(() => this.#respondToBody())
+      .catch(errorResponse);
+  }
+
+  /** A request that has to wait should not do so within the budget of connections without an identity. */
+  #identify() {
+    const call = { path: this.#method.path, metadata: this.#metadata, peer: this.#peer };
+    void this.#peer.account?.identify(call);
+    return call;
+  }
+
+  #respondToBody(): HttpResponse | Promise<HttpResponse> {
     const { body } = this.#request;
     const json = body.peek();
-    const message =
-      json && isWithinBudget() ? parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf) : undefined;
+    const message = json && parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf);
     if (message !== undefined) {
       body.cancel();
       return this.#respondTo(message);
@@ -173,10 +187,8 @@ class GatewayExchange {
   async *#messages(): AsyncGenerator<Uint8Array, void, undefined> {
     const messageBytesMax = jsonBytesMax(this.#options.maxReceiveBytes);
     const splitter = new ValueSplitter(messageBytesMax);
-    const call = { path: this.#method.path, metadata: this.#metadata, peer: this.#peer };
+    const call = this.#identify();
     const options = { call, messageBytesMax, partialBytes: () => splitter.partialBytes };
-    // A request that has to wait should do so with its identity.
-    void this.#peer.account?.identify(call);
     this.#converter = new RequestConverter(this.#request, call);
     for await (const chunk of readBody(this.#request, options)) {
       if (chunk === undefined) break;
