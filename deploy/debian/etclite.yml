@@ -1,4 +1,4 @@
-# Configuration of the etclite service. Restart the service after a change. For all settings, see
+# A single member without TLS or authentication. Copy this file to /etc/etclite. For all settings, see
 # /usr/share/doc/etclite/etcd-config.example.yml
 name: etclite
 data-dir: /var/lib/etclite/data

@@ -23,7 +23,8 @@ contents:
   - { src: etclite, dst: /usr/bin/etcdctl, type: symlink, file_info: { mode: 0o777 } }
   - { src: etclite, dst: /usr/bin/etcdutl, type: symlink, file_info: { mode: 0o777 } }
   - { src: etclite.service, dst: /usr/lib/systemd/system/etclite.service }
-  - { src: etclite.yml, dst: /etc/etclite/etclite.yml, type: config }
+  - { dst: /etc/etclite, type: dir }
+  - { src: etclite.yml, dst: /usr/share/etclite/etclite.yml }
   - { src: doc, dst: /usr/share/doc/etclite, type: tree }
 
 scripts:

@@ -5,10 +5,13 @@ import { processIo } from "./etcdctl/io.ts";
 import { ctlCommands } from "./etcdctl/main.ts";
 import { utlCommands } from "./etcdutl/main.ts";
 import { type Command, type CommandOutput, nameOf } from "./flags/command.ts";
+import { initCommands } from "./init/commands.ts";
 
 const commands = {
   run: "Run a command against a temporary server:  etclite run -- npm test",
   dev: "Start a local development cluster:  etclite dev --members 3",
+  init: "Configure a secure cluster:  etclite init node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",
+  join: "Configure another host of that cluster",
   ctl: "Send requests to a server (etcdctl):  etclite ctl put greeting hello",
   utl: "Manage data directories, snapshots and backups offline (etcdutl)",
   gateway: "Run a TCP proxy that forwards connections to a cluster",
@@ -55,6 +58,7 @@ export async function handleHelpOrUnknownCommand(
     const ctl = ctlCommands(processIo(), { showsExtensions: true });
     out(
       completeEtclite(others, commands, [
+        ...initCommands,
         { ...ctl, use: "ctl" },
         { ...utlCommands, use: "utl" },
       ]),

@@ -1,6 +1,6 @@
 /** The tools in this binary. One is selected by the executable's name or by the first argument. */
 
-export type ToolName = "server" | "ctl" | "utl" | "gateway" | "grpc-proxy" | "run" | "dev";
+export type ToolName = "server" | "ctl" | "utl" | "gateway" | "grpc-proxy" | "run" | "dev" | "init" | "join";
 
 export interface Tool {
   readonly name: ToolName;
@@ -24,7 +24,7 @@ const toolsBySubcommand: Readonly<Record<string, ToolName>> = {
   "grpc-proxy": "grpc-proxy",
 };
 /** etclite extensions, which are unavailable when the binary is invoked as etcd. */
-const extensionSubcommands: Readonly<Record<string, ToolName>> = { run: "run", dev: "dev" };
+const extensionSubcommands: Readonly<Record<string, ToolName>> = { run: "run", dev: "dev", init: "init", join: "join" };
 
 /**
  * Selects the tool to run. `argv0` is the executable's name or path, and `args` are the remaining arguments.

@@ -81,6 +81,7 @@ function withRules(settings: Settings, { explicit, configFile }: AssembleOptions
   if (!fromFile && explicit.has("listen-client-urls") && !explicit.has("advertise-client-urls")) {
     changed.advertiseClientUrls = [];
   }
+  if (settings.clusterSecretFile !== "") changed.enableAuthorization = true;
   const discovers = settings.discoverySrv !== "" || settings.discoveryEndpoints.length > 0;
   const untouched = fromFile
     ? settings.initialCluster === options.initialCluster.default

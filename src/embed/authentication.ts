@@ -12,7 +12,8 @@ import { randomU32 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { watchFiles } from "../lib/runtime/watch-files.ts";
 import type { AuthenticationOptions } from "../server/auth/authentication.ts";
-import { openTokens } from "../server/auth/open-tokens.ts";
+import { readSecrets, tokenKeyOf } from "../transport/tls/cluster-secret.ts";
+import { type OpenTokensOptions, openTokens } from "../server/auth/open-tokens.ts";
 import { PasswordQueue } from "../server/auth/password-queue.ts";
 import { TokenOptionsError } from "../server/auth/token-options.ts";
 import { isSecure } from "./tls.ts";
@@ -36,6 +37,7 @@ export async function openAuthentication(
     digest: config.sharedLog === "" ? undefined : (prefix) => hash("sha256", prefix, "base64url"),
     files: { read: readFile, watch: watchFiles },
     environment: process.env,
+    ...(config.clusterSecretFile !== "" && !config.explicit.includes("auth-token") && derivedTokens(config.clusterSecretFile)),
   }).catch((cause) => {
     throw cause instanceof TokenOptionsError
       ? new ConfigError(cause.message, { settings: ["authToken"] })
@@ -51,7 +53,8 @@ export async function openAuthentication(
   return {
     createTokenProvider: makeTokens,
     hasher,
-    trustCertificates: config.clientCertAuth,
+    trustCertificates: trustsCertificates(config),
+    isMandatory: config.clusterSecretFile !== "",
     fingerprint: (token) => hash("sha256", token, "hex").slice(0, 12),
     startsEnabled: config.enableAuthorization,
     isPasswordOnly: takesOnlyPasswords(config),
@@ -60,11 +63,24 @@ export async function openAuthentication(
   };
 }
 
+const trustsCertificates = (config: Config): boolean => config.clientCertAuth || config.clusterSecretFile !== "";
+
+/** The path is not part of the option's text, in which a comma would end it. */
+const derivedTokens = (file: string): Partial<OpenTokensOptions> => ({
+  authToken: "jwt,sign-method=HS256",
+  authTokenPersistent: true,
+  files: {
+    read: readFile,
+    derive: async () => (await readSecrets(file)).map(tokenKeyOf),
+    watch: (_, changed) => watchFiles([file], changed),
+  },
+});
+
 /**
  * Returns true if a password is the only way to authenticate. Client certificates, a pre-shared root token
  * and externally signed JWTs all bypass passwords.
  */
-function takesOnlyPasswords({ authToken, clientCertAuth, listenClientUrls }: Config): boolean {
-  if (clientCertAuth && listenClientUrls.some(isSecure)) return false;
-  return /^(simple|jwt,(.*,)?priv-key=)/.test(authToken);
+function takesOnlyPasswords(config: Config): boolean {
+  if (trustsCertificates(config) && config.listenClientUrls.some(isSecure)) return false;
+  return /^(simple|jwt,(.*,)?priv-key=)/.test(config.authToken);
 }

@@ -104,6 +104,8 @@ export class CertificateWatch {
 
 function expiriesOf({ settings, serverOptions, cachedClientOptions }: TlsIdentity): CertificateExpiry[] {
   const { side, certFile, clientCertFile, trustedCaFile } = settings;
+  // Certificates from a cluster secret do not expire.
+  if (settings.issue) return [];
   const found = [
     ...expiriesInPem({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
     // `ca` is an array of the certificates in the CA bundle.

@@ -87,6 +87,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     versions: () => server.status.versions,
     cors: config.cors,
     requiresClientCertificate: requiresClientCertificates(config),
+    hasClusterSecret: config.clusterSecretFile !== "",
     maxReceiveBytes: maxReceiveBytes(config),
     hostWhitelist: config.hostWhitelist,
     variables: variablesOf(server),

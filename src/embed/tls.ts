@@ -5,6 +5,9 @@ import { cipherSuites } from "../config/cipher-suites.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
+import { hostnameError } from "../transport/tls/certificate-names.ts";
+import { issueFromSecret } from "../transport/tls/cluster-secret.ts";
+import type { CertificateRequest } from "../transport/tls/issue.ts";
 import { checkRuntime, hasUnsupportedKeyUsage } from "../transport/tls/check-runtime.ts";
 import { keyUsageMessage } from "../transport/tls/client-error.ts";
 import { certificatesIn } from "../transport/tls/read-pem.ts";
@@ -24,7 +27,13 @@ export interface ServerTls {
  */
 export async function openTls(config: Config, logger: Logger, fixturesDir: string): Promise<ServerTls> {
   const peer = await openPeerTls(config, logger, fixturesDir);
-  return { client: await clientTls(config, logger, join(fixturesDir, "client")), peer };
+  const tls = { client: await clientTls(config, logger, join(fixturesDir, "client")), peer };
+  // A proxy may terminate TLS at that URL, so this does not stop the member.
+  for (const error of advertisedNameErrors(tls, config)) {
+    const action = "add the host to the certificate's subjectAltName, or advertise one that it lists";
+    logger.at("tls").warn("the certificate is not valid for an advertised URL", { error, action });
+  }
+  return tls;
 }
 
 /** Like `openTls`, for peer TLS only. */
@@ -36,7 +45,7 @@ export const openPeerTls = (
 
 async function clientTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
   const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
-  const settings = await withAutoTls(clientSettings(config), {
+  const settings = await withAutoTls(withClusterSecret(clientSettings(config), config), {
     enabled: config.autoTls,
     urls,
     dir,
@@ -66,7 +75,7 @@ async function clientTls(config: Config, logger: Logger, dir: string): Promise<T
 /** Returns the identity for the peer listener and for outgoing peer connections. */
 async function peerTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
   const urls = config.listenPeerUrls;
-  const settings = await withAutoTls(peerSettings(config), {
+  const settings = await withAutoTls(withClusterSecret(peerSettings(config), config), {
     enabled: config.peerAutoTls,
     urls,
     dir,
@@ -181,6 +190,47 @@ function peerSettings(config: Config): TlsSettings {
     // Without a CA bundle, peers found through DNS are verified against the discovery domain.
     serverName: config.peerServerName || (config.peerTrustedCaFile === "" ? config.discoverySrv : ""),
   };
+}
+
+/** Peers verify this name instead of an address, which can change. Their CA signs nothing but members. */
+const memberHost = "member.etclite.invalid";
+
+function withClusterSecret(settings: TlsSettings, config: Config): TlsSettings {
+  const [{ side }, file] = [settings, config.clusterSecretFile];
+  if (file === "") return settings;
+  const serverName = side === "peer" ? config.peerServerName || memberHost : "";
+  const urls = [...config.advertiseClientUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls, ...config.listenMetricsUrls];
+  const hosts = urls.flatMap(({ scheme, hostname }) => (scheme.startsWith("http") && !/^[0.:]*$/.test(hostname) ? hostname : []));
+  const request: CertificateRequest = {
+    name: { O: "etclite" },
+    usages: side === "peer" ? ["serverAuth", "clientAuth"] : ["serverAuth"],
+    hosts: side === "peer" ? [memberHost, serverName] : [...hosts, "localhost", "127.0.0.1", "::1"],
+  };
+  return {
+    ...settings,
+    certFile: file,
+    keyFile: file,
+    trustedCaFile: file,
+    issue: () => issueFromSecret(file, side, request),
+    clientCertAuth: true,
+    isCertificateOptional: side === "client" && !config.clientCertAuth,
+    verifyClientAddress: false,
+    serverName,
+  };
+}
+
+/** Returns why clients or peers would reject this member's certificates at its advertised URLs. */
+export function advertisedNameErrors({ client, peer }: ServerTls, config: Config): string[] {
+  const check = (identity: TlsIdentity | undefined, urls: readonly EtcdUrl[]) => {
+    if (identity === undefined || identity.settings.selfSigned) return [];
+    const { serverName, certFile } = identity.settings;
+    const [certificate] = certificatesIn(String(identity.serverOptions.cert));
+    return urls.flatMap(({ scheme, hostname, href }) => {
+      const error = scheme === "https" && hostnameError(certificate!, serverName || hostname);
+      return error ? `${certFile} does not match ${href}: ${error}` : [];
+    });
+  };
+  return [...check(client, config.advertiseClientUrls), ...check(peer, config.initialAdvertisePeerUrls)];
 }
 
 interface AutoTls {

@@ -39,6 +39,8 @@ export interface HttpOptions {
   readonly cors: readonly string[];
   /** Whether TLS connections are admitted only with a client certificate. */
   readonly requiresClientCertificate?: boolean;
+  /** `--cluster-secret-file`: a certificate is optional. It identifies the user of the JSON gateway too, and /debug needs root's. */
+  readonly hasClusterSecret?: boolean;
   /** `--host-whitelist`. */
   readonly hostWhitelist: readonly string[];
   /** The variables served at /debug/vars. */
@@ -102,10 +104,12 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
     const { method, headers } = request;
     const rejection = checkHost(headers, peer);
     if (rejection !== undefined) return rejection;
+    if (options.hasClusterSecret && peer.certificateCommonName !== "root" && routedPath(request).startsWith("/debug"))
+      return httpError("403 this path needs the certificate of root\n", 403);
     if (!options.gateway) {
       // This precedes CORS, so that a browser's preflight for these paths fails too.
       if (disabledPaths.has(routedPath(request))) return gatewayDisabled();
-    } else if (peer.certificateCommonName && options.isAuthEnabled?.() === true) {
+    } else if (peer.certificateCommonName && !options.hasClusterSecret && options.isAuthEnabled?.() === true) {
       // etcd rejects these too, because its gateway would call the server with its own certificate instead of
       // the client's.
       if (gatewayPath.test(routedPath(request))) return commonNameError();
@@ -115,14 +119,19 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
     // CORS only hides a response from the page: it stops neither a form's POST nor a WebSocket.
     if (!cors.allowsAll && (isUpgrade || method === "POST"))
       return httpError("403 origin not allowed by --cors\n", 403);
-    if (!peer.secure || !options.requiresClientCertificate) return peer;
+    if (!hasCertificate(peer, options)) return peer;
     // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only access control.
     const path = routedPath(request);
-    if (options.isAuthEnabled?.() === true && (rpcPath.test(path) || gatewayPath.test(path)))
+    // A WebSocket keeps the identity of its connection.
+    const canDropName = !(isUpgrade && peer.certificateCommonName);
+    if (canDropName && options.isAuthEnabled?.() === true && (rpcPath.test(path) || gatewayPath.test(path)))
       return { ...peer, certificateCommonName: undefined };
     return cors.addHeaders(request, httpError(`403 ${untrustedOriginText}\n`, 403));
   };
 }
+
+const hasCertificate = (peer: Peer, options: Pick<HttpOptions, "requiresClientCertificate">): boolean =>
+  peer.certificateCommonName !== undefined || (peer.secure && options.requiresClientCertificate === true);
 
 const untrustedOriginText = "a page may use a client certificate only if --cors lists its origin by name";
 
@@ -132,7 +141,7 @@ export function createGrpcOriginCheck(
 ): OriginCheck {
   const cors = new Cors(options.cors);
   return (origin, host, peer) =>
-    peer.secure && options.requiresClientCertificate && !cors.trusts(origin, host, peer)
+    hasCertificate(peer, options) && !cors.trusts(origin, host, peer)
       ? `etclite: ${untrustedOriginText}`
       : undefined;
 }

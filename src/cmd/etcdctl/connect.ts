@@ -22,6 +22,7 @@ export async function optionsFromFlags(call: Invocation): Promise<ClientOptions>
     token,
     ...(await tlsFrom({
       ...paths,
+      secretFile: flags.string("cluster-secret-file"),
       serverName,
       isPlain: flags.bool("insecure-transport"),
       skipsVerify: flags.bool("insecure-skip-tls-verify"),
@@ -59,7 +60,7 @@ export async function endpointsFromFlags(call: Invocation): Promise<string[]> {
     const servers = await orExit(discoverServers(domain, flags.string("discovery-srv-name")));
     const found = servers.map(urlOfServer);
     // DNS is not authenticated, so the flag's default must not override the user's choice of TLS.
-    const wantsTls = flags.string("cacert") !== "" || flags.string("cert") !== "";
+    const wantsTls = ["cacert", "cert", "cluster-secret-file"].some((name) => flags.string(name) !== "");
     if (flags.bool("insecure-discovery") && (flags.isGiven("insecure-discovery") || !wantsTls)) return found;
     const secure = found.filter((endpoint) => !endpoint.startsWith("http://"));
     for (const endpoint of found) {
@@ -92,6 +93,8 @@ export interface TlsSettings extends Paths {
   /** Use plaintext unless certificates are configured. */
   readonly isPlain: boolean;
   readonly skipsVerify: boolean;
+  /** A cluster secret, which supplies the CA and the certificate of root unless files do. */
+  readonly secretFile?: string;
 }
 
 /**
@@ -99,16 +102,17 @@ export interface TlsSettings extends Paths {
  * @throws Exit if a certificate or key file is invalid.
  */
 export async function tlsFrom(settings: TlsSettings): Promise<Pick<ClientOptions, "tls" | "loadTls">> {
-  const { cert, key, cacert, serverName, isPlain, skipsVerify } = settings;
+  const { cert, key, cacert, serverName, isPlain, skipsVerify, secretFile } = settings;
   if ((cert === "") !== (key === "")) {
     badArguments(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   }
   const isNeeded = cert !== "" || cacert !== "" || serverName !== "" || !isPlain || skipsVerify;
-  if (!isNeeded) return {};
+  if (!isNeeded && !secretFile) return {};
   const { readCaBundle, readPair } = await import("../../transport/tls/load-material.ts");
   const status = ExitCode.badArguments;
   const tls: ClientOptions["tls"] = {
     minVersion: "TLSv1.2",
+    ...(secretFile && (await orExit(issueForRoot(secretFile), status))),
     ...(cert !== "" && (await orExit(readPair(cert, key), status))),
     ...(cacert !== "" && { ca: await orExit(readCaBundle(cacert), status), allowPartialTrustChain: true }),
     ...(serverName === "" ? {} : { servername: serverName }),
@@ -116,6 +120,11 @@ export async function tlsFrom(settings: TlsSettings): Promise<Pick<ClientOptions
   };
   const loadTls = async () => ({ ...tls, ...(await readPair(cert, key).catch(() => undefined)) });
   return cert === "" ? { tls } : { tls, loadTls };
+}
+
+async function issueForRoot(file: string) {
+  const { issueFromSecret } = await import("../../transport/tls/cluster-secret.ts");
+  return issueFromSecret(file, "client", { name: { CN: "root" }, usages: ["clientAuth"] });
 }
 
 type Credentials = Pick<ClientOptions, "user" | "token">;

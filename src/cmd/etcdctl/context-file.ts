@@ -19,6 +19,7 @@ export interface ContextFile {
  */
 const replacedBy: Readonly<Record<string, readonly string[]>> = {
   "auth-jwt-token": ["user"],
+  "cluster-secret-file": ["cacert"],
   "discovery-srv": ["endpoints"],
   password: ["user", "auth-jwt-token"],
   user: ["auth-jwt-token"],

@@ -80,8 +80,10 @@ export const contextFlag: Flag = {
   usage: "name of the context to use from the configuration file",
 };
 
+const secretFlag = text("cluster-secret-file", "connect as root, with certificates from this cluster secret");
+
 /** The global flags, all hidden from help. `etcdctl options` lists them instead. */
-export const globalFlags: readonly Flag[] = [...flags, contextFlag].map((one) => ({
+export const globalFlags: readonly Flag[] = [...flags, contextFlag, secretFlag].map((one) => ({
   ...one,
   isHidden: true,
 }));

@@ -3,6 +3,7 @@ import { type Command, type CommandOutput, runCommand } from "../flags/command.t
 import { checkShell } from "../flags/completion-script.ts";
 import { text } from "../flags/define-flag.ts";
 import type { Flag } from "../flags/flags.ts";
+import { secretCommands } from "../init/commands.ts";
 import { ExitCode } from "./exit-codes.ts";
 import { backupRestoreFlags, fromFlag, keyFlags, restoreFlags } from "./snapshot-restore-flags.ts";
 
@@ -48,6 +49,7 @@ export const utlCommands: Command = {
   short: "An administrative command line tool for etcd3.",
   persistentFlags: globalFlags,
   commands: [
+    ...secretCommands,
     {
       use: "backups --from {target}",
       short: "Lists the recovery points in a continuous backup (see --backup-to)",

@@ -6,6 +6,11 @@ const client = (key: string): string => `client-transport-security.${key}`;
 const peer = (key: string): string => `peer-transport-security.${key}`;
 
 export const securityOptions = {
+  clusterSecretFile: text("cluster-secret-file", {
+    default: "",
+    isExtension: true,
+    help: "File with the secret from which every member derives its TLS certificates and the key of auth tokens (see `etclite init`). Implies --enable-authorization.",
+  }),
   certFile: text("cert-file", {
     default: "",
     yaml: client("cert-file"),

@@ -24,6 +24,8 @@ export interface AuthenticationOptions {
   readonly fingerprint: (token: string) => string;
   /** `enable-authorization`: serve no client until authentication has been enabled for the first time. */
   readonly startsEnabled?: boolean;
+  /** `cluster-secret-file`: nothing else keeps out a client without a certificate, so AuthDisable is rejected. */
+  readonly isMandatory?: boolean;
   /**
    * Neither client certificates nor externally issued tokens are accepted, so a user without a password
    * cannot authenticate.
@@ -92,6 +94,10 @@ export class Authentication {
   /** True while clients must be rejected because authentication is about to be enabled. */
   get isPendingEnable(): boolean {
     return !this.isStarted && !this.state.enabled;
+  }
+
+  get isMandatory(): boolean {
+    return this.#options.isMandatory === true;
   }
 
   get isPasswordOnly(): boolean {

@@ -36,6 +36,8 @@ export type JwtKey = CryptoKey | Uint8Array;
 export interface JwtKeys {
   readonly method: string;
   readonly verify: JwtKey;
+  /** Also accepted, during a rotation. */
+  readonly others?: readonly JwtKey[];
   /** Undefined when tokens are only verified. */
   readonly sign: JwtKey | undefined;
 }
@@ -59,6 +61,10 @@ async function readKey(files: KeyFiles, setting: string, path: string | undefine
 /** Rejects with a `TokenOptionsError` for invalid keys, or an `Error` for an unreadable file. */
 export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Promise<JwtKeys> {
   const { method, publicPath, privatePath } = settings;
+  if (files.derive) {
+    const [key, ...others] = await files.derive();
+    return { method, sign: key, verify: key!, others };
+  }
   const publicBytes = await readKey(files, "pub-key", publicPath);
   const privateBytes = await readKey(files, "priv-key", privatePath);
   const family = families[method]!;

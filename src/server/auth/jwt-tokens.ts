@@ -186,6 +186,8 @@ export class JwtTokens implements TokenProvider {
     } catch (error) {
       // jose throws this only after the signature has been verified.
       if (error instanceof joseErrors.JWTExpired) return error.payload;
+      const [verify, ...others] = keys.others ?? [];
+      if (verify && error instanceof joseErrors.JWSSignatureVerificationFailed) return this.#claims(token, { ...keys, verify, others });
       throw error;
     }
   }

@@ -54,6 +54,8 @@ export function warnAboutUnknownOptions({ settings }: TokenOptions, logger: Logg
 export interface KeyFiles {
   /** Reads an entire file. Rejects with a `node:fs` error. */
   read(path: string): Promise<Uint8Array>;
+  /** If set, returns HMAC keys, which replace the files. The first one signs. */
+  derive?(): Promise<Uint8Array[]>;
   /** Calls `changed` whenever one of the files is modified, created or deleted, until closed. */
   watch(paths: readonly string[], changed: () => void): { close(): void };
 }

@@ -33,7 +33,7 @@ export class Handshakes {
       server.on("tlsClientError", onFailed);
       return server;
     };
-    if (!gate.verifiesCertificates) {
+    if (!gate.verifiesCertificates || !gate.serverOptions.rejectUnauthorized) {
       this.#lenient = create({}, onSecure);
       return;
     }

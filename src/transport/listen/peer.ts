@@ -19,9 +19,11 @@ export function securePeer(socket: TLSSocket, unixPath: string | undefined, uses
   };
 }
 
-/** As in Go, returns the last common name if there are several, and an empty string if there is none. */
-function commonNameOf(socket: TLSSocket): string {
-  const name: string | string[] | undefined = socket.getPeerCertificate()?.subject?.CN;
+/** As in Go, returns the last common name if there are several, and an empty string if there is none. Undefined without a certificate. */
+function commonNameOf(socket: TLSSocket): string | undefined {
+  const certificate = socket.getPeerCertificate();
+  if (certificate?.raw === undefined) return undefined;
+  const name: string | string[] | undefined = certificate.subject?.CN;
   return (Array.isArray(name) ? name.at(-1) : name) ?? "";
 }
 

@@ -38,9 +38,10 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
         `cert: ${clientCertFile}`,
     );
   }
-  const serverPair = await readPair(certFile, keyFile);
+  const issued = await settings.issue?.();
+  const serverPair = issued ?? await readPair(certFile, keyFile);
   const clientPair = clientCertFile === "" ? serverPair : await readPair(clientCertFile, clientKeyFile);
-  const ca = trustedCaFile === "" ? undefined : await readCaBundle(trustedCaFile);
+  const ca = issued?.ca ?? (trustedCaFile === "" ? undefined : await readCaBundle(trustedCaFile));
   const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));
   // As in etcd, every certificate in the file is a trust anchor, even if it is not self-signed.
   const common = {
@@ -51,7 +52,7 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
     ...common,
     ...serverPair,
     requestCert: requiresClientCertificates(settings),
-    rejectUnauthorized: requiresClientCertificates(settings),
+    rejectUnauthorized: requiresClientCertificates(settings) && !settings.isCertificateOptional,
     // Disable session resumption, which would skip verification of a certificate that has since expired.
     ...(requiresClientCertificates(settings) && { secureOptions: constants.SSL_OP_NO_TICKET }),
   };

@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
-import { loadX509 } from "./load-x509.ts";
+import { issue, lastMs, plausibleFromMs } from "./issue.ts";
 
 export interface SelfSignedOptions {
   /** Directory for `cert.pem` and `key.pem`. */
@@ -25,16 +25,7 @@ export interface CertificateFiles {
   readonly renew: (pem: string) => Promise<boolean>;
 }
 
-/**
- * P-256 instead of etcd's P-521. Browsers and other BoringSSL clients do not accept P-521 from a TLS 1.2
- * server, and signing a handshake blocks the event loop for 0.02 ms instead of 4.4 ms (measured on Bun).
- */
-const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const yearMs = 365 * 86_400_000;
-/** X.509 years have four digits. */
-const lastMs = Date.UTC(9999, 11, 31, 23, 59, 59);
-/** A clock that shows an earlier time has not been set yet, as on a host without a battery-backed clock. */
-const plausibleFromMs = Date.UTC(2025, 0);
 const retryIntervalMs = 60_000;
 
 /**
@@ -57,7 +48,7 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
     logger.warn("automatically generate certificates", {
       "certificate-validity-bound-not-after": until.toISOString(),
     });
-    const { cert, key } = await generate(hosts, new Date(fromMs), until);
+    const { cert, key } = await issue({ name: { O: "etcd" }, usages: ["serverAuth"], hosts, fromMs, untilMs: until.getTime() });
     // Write both files first, so that a full disk leaves the previous pair in place.
     await writeSynced(`${keyFile}.new`, key, 0o600);
     await writeSynced(`${certFile}.new`, cert, 0o644);
@@ -102,35 +93,4 @@ async function writeSynced(path: string, text: string, mode: number): Promise<vo
   } finally {
     await file.close();
   }
-}
-
-async function generate(hosts: readonly string[], notBefore: Date, notAfter: Date) {
-  const x509 = await loadX509();
-  const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
-  const { digitalSignature, keyEncipherment, cRLSign } = x509.KeyUsageFlags;
-  const names = [...new Set(hosts)]
-    .filter((host) => host !== "")
-    .map((value) => ({ type: isIP(value) === 0 ? ("dns" as const) : ("ip" as const), value }));
-  const serialNumber = randomBytes(16);
-  // Make the serial number positive, with a nonzero first byte.
-  serialNumber[0]! = (serialNumber[0]! & 0x7f) | 0x40;
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: serialNumber.toString("hex"),
-    name: "O=etcd",
-    notBefore,
-    notAfter,
-    signingAlgorithm: algorithm,
-    keys,
-    extensions: [
-      new x509.KeyUsagesExtension(digitalSignature | keyEncipherment | cRLSign, true),
-      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.BasicConstraintsExtension(true, undefined, true),
-      ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
-    ],
-  });
-  const pkcs8 = await webcrypto.subtle.exportKey("pkcs8", keys.privateKey);
-  return {
-    cert: `${certificate.toString("pem")}\n`,
-    key: `${x509.PemConverter.encode(pkcs8, "PRIVATE KEY")}\n`,
-  };
 }

@@ -152,7 +152,7 @@ export class TlsIdentity implements TlsGate {
     try {
       // A resumed session must not bypass the certificate checks.
       const certificate = peerCertificate(socket);
-      if (certificate === undefined) return "tls: client didn't provide a certificate";
+      if (certificate === undefined) return this.settings.isCertificateOptional ? undefined : "tls: client didn't provide a certificate";
       const { server, revoked } = this.#material;
       const rejection =
         peerCertificateError(socket, server.ca, "clientAuth") ??

@@ -30,12 +30,22 @@ export interface TlsSettings {
    * then resolves to true. Never rejects.
    */
   readonly renew?: ((pem: string) => Promise<boolean>) | undefined;
+  /** Supplies the certificates instead of the files, which are then only watched for changes. */
+  readonly issue?: () => Promise<IssuedPems>;
+  /** Admits a client that sends no certificate. One that it does send must still be valid. */
+  readonly isCertificateOptional?: boolean;
   /** Name to expect in server certificates instead of the dialed host; empty for none. */
   readonly serverName: string;
   /** OpenSSL names of TLS 1.2 cipher suites; empty for the runtime's defaults. */
   readonly cipherSuites: readonly string[];
   readonly minVersion: "TLSv1.2" | "TLSv1.3";
   readonly maxVersion: "TLSv1.2" | "TLSv1.3" | undefined;
+}
+
+export interface IssuedPems {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string[];
 }
 
 /** Returns the default settings, with no certificates. */
@@ -60,7 +70,7 @@ export function withoutTls(side: TlsSettings["side"]): TlsSettings {
   };
 }
 
-/** Whether a port requires client certificates. */
+/** Whether a port requires client certificates, or with `isCertificateOptional` requests them. */
 export const requiresClientCertificates = ({
   trustedCaFile,
   clientCertAuth,

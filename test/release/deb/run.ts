@@ -49,9 +49,9 @@ await report.check("installs on a fresh Debian system", async () => {
   assert.equal(await debian.must(["dpkg", "--verify", "etclite"]), "");
   assert.match(await debian.must(["etclite", "--version"]), /^etclite Version: /m);
 });
-await report.check("lists its configuration file and the checksum of its binary", async () => {
+await report.check("has no configuration that `init` would have to overwrite, and lists the checksum of its binary", async () => {
   const info = (name: string) => debian.must(["dpkg-deb", "--info", "/etclite.deb", name]);
-  assert.equal((await info("conffiles")).trim(), "/etc/etclite/etclite.yml");
+  assert.equal(await debian.must(["ls", "/etc/etclite"]), "");
   assert.match(await info("md5sums"), /^[0-9a-f]{32} {2}(\.\/)?usr\/bin\/etclite$/m);
 });
 await report.check("the service is enabled at boot", () => {
@@ -62,7 +62,7 @@ await report.check("the service runs as a dedicated user", async () => {
   // The default ports may be in use on this host.
   const peer = `http://localhost:${peerPort}`;
   const ports = `listen-peer-urls: ${peer}\ninitial-advertise-peer-urls: ${peer}\n`;
-  writeFileSync(settings, readFileSync(settings, "utf8").replaceAll("2379", `${clientPort}`) + ports);
+  writeFileSync(settings, readFileSync(inside("usr/share/etclite/etclite.yml"), "utf8").replaceAll("2379", `${clientPort}`) + ports);
   await whileServing(async () => {
     await debian.must(["etcdctl", endpoint, "put", "a", "1"]);
   });
@@ -82,10 +82,10 @@ await report.check("removal deletes the binary but keeps the configuration and d
   assert.ok(!existsSync(inside("usr/bin/etclite")));
   assert.ok(existsSync(settings));
 });
-await report.check("purging leaves only the data", async () => {
+await report.check("purging leaves only the configuration and the data", async () => {
   await debian.must(["dpkg", "--purge", "etclite"]);
   const found = await debian.must(["find", "/etc", "/usr", "/var/lib/systemd", "-name", "*etclite*"]);
-  assert.equal(found, "");
+  assert.equal(found, "/etc/etclite\n/etc/etclite/etclite.yml\n");
   assert.ok(existsSync(inside("var/lib/etclite/data/member")));
 });
 

@@ -1,5 +1,6 @@
 /** The Auth methods that propose the client's request unchanged. */
 
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import type { MessageInit, MessageName } from "../../../codec/messages.ts";
 import { authDisable } from "../../../state/requests/auth/disable.ts";
@@ -36,9 +37,18 @@ const statusHandler: RpcMethod["handler"] = (server, dependencies) => {
   return unary((call, message) => (server.auth.enabled ? reading : proposing).onRequest(call, message));
 };
 
+const disableMethod = proposingMethod("AuthDisable", authDisable, "AuthDisableResponse");
+
+const disableHandler: RpcMethod["handler"] = (server, dependencies) => {
+  if (!server.auth.isMandatory) return disableMethod.handler(server, dependencies);
+  const text =
+    "etclite: authentication cannot be disabled with --cluster-secret-file; to act as root without its password, use `etclite utl cert root`";
+  return unary((call) => call.fail(new EtcdError(GrpcCode.failedPrecondition, text)));
+};
+
 export const proposingMethods: readonly RpcMethod[] = [
   proposingMethod("AuthEnable", authEnable, "AuthEnableResponse"),
-  proposingMethod("AuthDisable", authDisable, "AuthDisableResponse"),
+  { ...disableMethod, handler: disableHandler },
   // Open to everyone, because a client must be able to find out whether it has to authenticate.
   { ...statusMethod, access: "anyone", handler: statusHandler },
   proposingMethod("UserGet", authUserGet, "AuthUserGetResponse", (roles) => ({ roles })),

@@ -44,6 +44,8 @@ import { ValueSplitter } from "./value-splitter.ts";
 export interface GatewayOptions {
   readonly services: readonly Service[];
   readonly routes: GrpcRoutes;
+  /** Unlike in etcd, a client certificate then identifies the user. */
+  readonly hasClusterSecret?: boolean;
   /** Records call statistics. */
   readonly records?: CallRecords | undefined;
   /** Maximum size of a request message, as protobuf. */
@@ -97,7 +99,7 @@ class GatewayExchange {
     // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
     // send a token.
     this.#peer =
-      peer.certificateCommonName === undefined ? peer : { ...peer, certificateCommonName: undefined };
+      peer.certificateCommonName === undefined || options.hasClusterSecret ? peer : { ...peer, certificateCommonName: undefined };
   }
 
   respond(): HttpResponse | Promise<HttpResponse> {

@@ -2,7 +2,9 @@
 import * as methods from "../../../client/methods/auth.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
-import { textOf } from "../words.ts";
+import { bytesOf, textOf } from "../words.ts";
+import { prefixEnd } from "../../../lib/bytes.ts";
+import { permissions } from "./role.ts";
 
 function onlyName({ args }: CtlCall, command: string): string {
   const [name] = args.map(textOf);
@@ -45,6 +47,14 @@ export async function add(call: CtlCall): Promise<undefined> {
   const options = { no_password: call.flags.bool("no-password") };
   const response = await orExit(client.unary(methods.userAdd, { name, password, options }));
   await call.display("userAdd", { user: name, response });
+  const key = bytesOf(call.flags.string("grant"));
+  if (key.length === 0) return;
+  // An existing role could have other permissions and other users, so it is an error.
+  await orExit(client.unary(methods.roleAdd, { name }));
+  const perm = { permType: permissions["READWRITE"]!, key, rangeEnd: prefixEnd(key) };
+  await orExit(client.unary(methods.roleGrantPermission, { name, perm }));
+  const granted = await orExit(client.unary(methods.userGrantRole, { user: name, role: name }));
+  await call.display("userGrantRole", { user: name, role: name, response: granted });
 }
 
 export async function remove(call: CtlCall): Promise<undefined> {

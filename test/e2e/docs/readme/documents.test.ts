@@ -11,6 +11,8 @@ import { documents } from "./documents.ts";
 const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/installation.md":
     "the newcomer suite runs the archive commands; the rest needs systemd, Docker or a registry",
+  "docs/operations/production-deployment.md": "the hosts suite runs it",
+  "docs/operations/witness.md": "the hosts suite runs it",
   "docs/operations/disaster-recovery.md": "the deb suite runs it",
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
   "docs/clients/recipes.md": "the clients suite runs it",

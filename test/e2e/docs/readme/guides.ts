@@ -25,61 +25,6 @@ const withPassword = (password: string, commands: string): string =>
 const certificates = (page: CodeBlocks): string =>
   page.take("openssl req -x509").replace("IP:10.0.0.$i", "$&,IP:127.0.0.1");
 
-/** The three hosts are loopback addresses, each with a directory as its root file system. */
-function production(page: CodeBlocks): string {
-  const configure = [
-    page.take("install -d -g etclite", ".aws/config"),
-    page.write("/etc/etclite/etclite.yml", "initial-cluster-token"),
-  ].join("");
-  const host = (n: number): string =>
-    configure
-      .replace(/^(?!initial-cluster:).*/gm, (line) =>
-        line.replaceAll("node1", `node${n}`).replaceAll("10.0.0.1", `10.0.0.${n}`),
-      )
-      .replace(/ -[og] etclite/g, "")
-      .replace(/\/(?:etc|var)\//g, `host${n}$&`);
-  const script = `${certificates(page)}
-${[1, 2, 3].map((n) => `mkdir -p host${n}/var/log/etclite\n${host(n)}`).join("")}
-systemctl() {
-  for n in 1 2 3; do etclite --config-file host$n/etc/etclite/etclite.yml 2> host$n/server.log & done
-  for n in 1 2 3; do until curl -sf 10.0.0.$n:2381/readyz; do kill -0 $!; sleep 0.2; done; done
-}
-runuser() { shift 3; "$@"; }
-${page.take("systemctl enable", "endpoint health", "role add app", "/other/greeting")}
-until etclite utl backups --from s3://my-bucket/etclite/production-1 | grep -q revisions; do sleep 1; done
-${page.take("utl backups", "/readyz")}
-cat host*/var/log/etclite/audit.log`;
-  return script.replaceAll("10.0.0.", "127.0.0.").replaceAll("2381", "42379").replaceAll("s3://", "");
-}
-
-/** As in `production`. The host that is switched off is killed, and returns before the witness is removed. */
-function witness(page: CodeBlocks): string {
-  const base = new CodeBlocks("docs/operations/production-deployment.md");
-  const on = (host: string, commands: string) =>
-    commands.replace(/ -[og] etclite/g, "").replace(/\/(?:etc|var)\//g, `${host}$&`);
-  const install = base.take("install -d -g etclite") + page.take("site-7.crt site-7.key");
-  const configure = page.write("/etc/etclite/etclite.yml", "initial-cluster-token");
-  const host = (n: number) =>
-    on(`host${n}`, install + configure).replace(/^(?!initial-cluster:).*/gm, (line) =>
-      line.replaceAll("node1", `node${n}`).replaceAll("10.0.0.1", `10.0.0.${n}`),
-    );
-  const hub = `install -D -t /etc/etclite/pki ca.crt hub.crt hub.key\n${page.write("/etc/etclite/etclite.yml", "name: hub")}`;
-  const script = `${certificates(base)}${page.take("issue hub")}${host(1)}${host(2)}${on("hub", hub)}
-boot() { etclite --config-file $1/etc/etclite/etclite.yml 2>> $1/server.log & }
-echo "listen-peer-urls: http://10.0.0.9:2380" >> hub/etc/etclite/etclite.yml
-boot hub
-until curl -sf --cacert ca.crt --cert root.crt --key root.key https://10.0.0.9:2379/health; do kill -0 $!; sleep 0.2; done
-systemctl() { boot host1; boot host2; }
-${page.take("role add site-7", "systemctl enable", "witness status")}
-kill -9 $!
-${page.take("still here")}
-boot host2
-until etclite ctl witness status; do sleep 1; done
-${page.take("witness remove")}
-ETCDCTL_ENDPOINTS=https://10.0.0.9:2379 etclite ctl get --prefix /witness/ --count-only -w fields`;
-  return script.replaceAll("10.0.0.", "127.0.0.");
-}
-
 function tls(page: CodeBlocks): string {
   const script = `${certificates(new CodeBlocks("docs/operations/production-deployment.md"))}
 for name in server member; do cp node1.crt $name.crt; cp node1.key $name.key; done
@@ -241,39 +186,10 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/operations/production-deployment.md",
-    workDir: "empty",
-    script: production,
-    notRun: {
-      "apt install": "needs a host with systemd; the deb suite installs the package",
-      "openssl pkcs12": "the browser suite runs it",
-      pk12util: "the browser suite runs it",
-    },
-    expected: {
-      "three members are healthy": /(?:^https:\S+ is healthy.*\n){3}/m,
-      "authentication is enabled": /^Authentication Status: true$/m,
-      "the user is limited to its prefix":
-        /^OK\n(?:.*\n)*Error: etcdserver: permission denied\ndenied, as expected$/m,
-      "the backup is intact": /^All \d+ files are intact\.$/m,
-      "metrics are served without TLS": /^etcd_server_has_leader 1$/m,
-      "the certificates are monitored": /^etclite_certificate_days_left\S* 36[45]/m,
-      "the write is audited": /"user":"app".*"put":"\/app\/greeting"/,
-    },
-  },
-  {
-    path: "docs/operations/witness.md",
-    workDir: "empty",
-    script: witness,
-    expected: {
-      "either member can take over": /(?:^node[12] \(\w+\): can take over\n){2}/m,
-      "one host serves alone": /^greeting\nstill here$/m,
-      "the witness and its record are removed": /^Witness removed[\s\S]*^"Count" : 0$/m,
-    },
-  },
-  {
     path: "docs/operations/tls.md",
     workDir: "empty",
     script: tls,
+    notRun: Object.fromEntries(["cat new-secret", "--signer", "2G", "sed -i 2d"].map((excerpt) => [excerpt, "the hosts suite runs it"])),
     expected: { "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m },
   },
   {

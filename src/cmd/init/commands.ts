@@ -1,0 +1,87 @@
+/** `etclite init` and `etclite join`, and the commands of `utl` that use a cluster secret. */
+import { messageOf } from "../../lib/caught.ts";
+import { type Command, type CommandCall, type CommandOutput, runCommand } from "../flags/command.ts";
+import { int, text } from "../flags/define-flag.ts";
+
+const load = () => import("./actions.ts");
+
+const action =
+  (name: keyof Awaited<ReturnType<typeof load>>) =>
+  async (call: CommandCall): Promise<number> => {
+    try {
+      await (await load())[name](call);
+      return 0;
+    } catch (error) {
+      call.output.err(`Error: ${messageOf(error)}\n`);
+      return 1;
+    }
+  };
+
+const configFile = text(
+  "config-file",
+  "The member's configuration file (default: etclite.yml in /etc/etclite if that directory exists, or else in the current one)",
+);
+const hostFlags = [
+  configFile,
+  text("data-dir", "The data directory (default: /var/lib/etclite/data for /etc/etclite, or else NAME.etcd beside the file)"),
+  text("name", "This host's name in the list of members (default: the one with a local address)"),
+];
+
+export const initCommands: readonly Command[] = [
+  {
+    use: "init [NAME=HOST[:PORT]]...",
+    short: "Configures the first host of a cluster with TLS and authentication",
+    long: `Generates a cluster secret, writes this host's configuration and a context for "etclite ctl", and prints the join token
+for the other hosts. It contacts no server and overwrites no file.
+
+List all members, or none for a single device that serves only localhost. PORT is the client port (default 2379), and the
+peer port is the next one.`,
+    example: "  etclite init\n  etclite init node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",
+    flags: [
+      ...hostFlags,
+      text("backup-to", "The target of a continuous backup: s3://BUCKET/PREFIX, or a directory that all members share"),
+      text("witness", "The URL of the witness, for two members"),
+      text("witness-dir", 'The directory that "etclite utl cert" has written on the witness\'s server'),
+    ],
+    run: action("init"),
+  },
+  {
+    use: "join",
+    short: "Configures another host of a cluster, from the join token on standard input",
+    checkArgs: (args) =>
+      args.length > 0 ? "expected the join token on standard input, because all users can see a command's arguments" : undefined,
+    flags: hostFlags,
+    run: action("join"),
+  },
+];
+
+export const secretCommands: readonly Command[] = [
+  {
+    use: "cert <user>",
+    short: "Issues ca.crt, USER.crt and USER.key from the cluster secret",
+    checkArgs: (args) => (args.length === 1 ? undefined : `accepts 1 arg(s), received ${args.length}`),
+    flags: [
+      text("cluster-secret-file", "The cluster secret (default: that of --config-file)"),
+      configFile,
+      int("days", "Days until the certificate expires, or 0 for never", 3650n),
+      text("out", "The directory for the files (default: USER)"),
+      int("signer", "The position of the signing secret in its file, during a rotation", 1n),
+    ],
+    run: action("cert"),
+  },
+  {
+    use: "join-token",
+    short: 'Prints the token for "etclite join", with the current secret and settings',
+    flags: [configFile],
+    run: action("joinToken"),
+  },
+  { use: "secret", short: "Prints a new secret for --cluster-secret-file", run: action("secret") },
+];
+
+/** `args` begins with the command's name. Resolves with the exit status. */
+export const runInit = (args: readonly string[], output: CommandOutput): Promise<number> =>
+  runCommand({ use: "etclite", short: "", commands: initCommands }, args, output, {
+    helpFooter: "",
+    isBrief: true,
+    isNative: true,
+  });
