@@ -274,6 +274,10 @@ discovery-config:
 
 # -------- Security --------
 
+# File with the secret from which members derive their certificates and token key (see `etclite init`). Enables
+# authentication. (etclite only)
+cluster-secret-file: ''
+
 # Name to verify in the certificate of a dialed peer, instead of the host in its peer URL. (etclite only)
 peer-server-name: ''
 

@@ -50,6 +50,8 @@ jobs:
           - suite: fuzz --build aot
           - suite: fuzz --build hardened
           - suite: growth
+          - suite: hosts
+            apt: libfaketime
           - suite: image
             apt: umoci skopeo docker-registry
             release: true

@@ -6,34 +6,16 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations: { summary: "Member {{ $labels.instance }} is down or cannot be scraped." }
-      - alert: NoLeader
-        expr: etcd_server_has_leader == 0
+      - alert: CriticalProblem
+        expr: etclite_problems{severity="critical"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} has no leader and cannot accept writes." }
-      - alert: SplitBrain
-        expr: etclite_split_brain == 1
-        labels: { severity: critical }
-        annotations: { summary: "Split brain: {{ $labels.instance }} and one of its peers serve separate clusters. See docs/operations/clustering.md." }
-      - alert: WitnessSolo
-        expr: etclite_witness_solo == 1
+        annotations: { summary: "Member {{ $labels.instance }} has a problem of the kind {{ $labels.kind }}. `etclite ctl status` gives the cause and the remedy." }
+      - alert: Problem
+        expr: etclite_problems{severity="warning"} > 0
         for: 5m
-        labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} leads without its peer, so new writes have one copy. See docs/operations/witness.md." }
-      - alert: WitnessUnreachable
-        expr: etclite_witness_reachable == 0
-        for: 15m
         labels: { severity: warning }
-        annotations: { summary: "Member {{ $labels.instance }} cannot use its witness {{ $labels.store }}. A failure of its peer would stop the cluster." }
-      - alert: WitnessCannotTakeOver
-        expr: etclite_witness_can_take_over == 0 and on (instance) etclite_witness_reachable == 1
-        for: 15m
-        labels: { severity: warning }
-        annotations: { summary: "Member {{ $labels.instance }} could not take over from its peer. `etclite ctl witness status` shows why." }
-      - alert: BackendCorrupt
-        expr: etclite_backend_corrupt == 1
-        labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} has detected corruption in its database. See docs/operations/corruption.md." }
+        annotations: { summary: "Member {{ $labels.instance }} has a problem of the kind {{ $labels.kind }}. `etclite ctl status` gives the cause and the remedy." }
       - alert: DiskLostWrites
         expr: etclite_wal_losses_total > 0
         labels: { severity: warning }
@@ -52,29 +34,6 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "The p99 WAL fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}." }
-      - alert: DatabaseQuotaLowSpace
-        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.9
-        for: 5m
-        labels: { severity: critical }
-        annotations: { summary: "The database of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota." }
-      - alert: DiskSpaceLow
-        expr: etclite_disk_available_bytes / etclite_disk_size_bytes < 0.1 and etclite_disk_available_bytes < 4 * 2^30
-        for: 5m
-        labels: { severity: warning }
-        annotations: { summary: "The data disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space." }
-      - alert: DiskFull
-        expr: etclite_disk_full == 1 or etclite_snapshot_missing_disk_bytes > 0
-        labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/operations/maintenance.md." }
-      - alert: CertificateExpiringSoon
-        expr: etclite_certificate_days_left < 30
-        labels: { severity: warning }
-        annotations: { summary: "Certificate {{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanize }} days." }
-      - alert: ClockSkewDetected
-        expr: abs(etclite_peer_clock_difference_seconds) > 1
-        for: 2m
-        labels: { severity: warning }
-        annotations: { summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by {{ $value | humanizeDuration }}." }
       - alert: HighEventLoopDelay
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(etclite_event_loop_delay_seconds_bucket[5m]))) > 0.1
         for: 10m
@@ -85,15 +44,6 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit." }
-      - alert: AuditLogLinesDropped
-        expr: increase(etclite_audit_log_dropped_lines_total[15m]) > 0
-        labels: { severity: warning }
-        annotations: { summary: "Member {{ $labels.instance }} dropped audit log lines because the disk is full or too slow." }
-      - alert: BackupStale
-        expr: time() - max by (job) (etclite_backup_newest_timestamp_seconds) > 300
-        for: 5m
-        labels: { severity: warning }
-        annotations: { summary: "The latest recovery point is {{ $value | humanizeDuration }} old. Later writes are not backed up." }
       - alert: BackupTargetShared
         expr: increase(etclite_backup_other_writers_total[1d]) > 0
         labels: { severity: warning }
@@ -105,11 +55,6 @@ groups:
   # These fire only for members with --shared-log. See docs/operations/shared-log.md.
   - name: etclite-shared-log
     rules:
-      - alert: SharedLogUnavailable
-        expr: etclite_shared_log_available == 0
-        for: 1m
-        labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} cannot use {{ $labels.store }}. Its writes and linearizable reads fail." }
       - alert: SharedLogLostWrites
         expr: increase(etclite_shared_log_rebuilds_total{reason="lost_writes"}[1h]) > 0
         labels: { severity: critical }

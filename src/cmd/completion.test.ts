@@ -21,7 +21,7 @@ describe("etclite completion", () => {
     "--data-dir ": ":0",
     "--name a c": ":0",
     "ctl member pro": "promote :4",
-    "ctl endpoint status --clu": "--cluster :4",
+    "ctl endpoint status --clu": "--cluster --cluster-secret-file :4",
     "ctl get --endp": "--endpoints :4",
     "ctl get --quota": ":4",
     "utl snapshot r": "restore :4",

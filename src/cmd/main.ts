@@ -24,8 +24,9 @@ const isLaunched = argv[0] === "etclite";
 async function start(argList: readonly string[]): Promise<number> {
   const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
   if (name === "utl") {
-    const { runUtl } = await import("./etcdutl/main.ts");
-    return runUtl(args, output);
+    const { runUtl, utlCommands } = await import("./etcdutl/main.ts");
+    const { withSecretCommands } = await import("./init/commands.ts");
+    return runUtl(args, output, withSecretCommands(utlCommands));
   }
   if (name === "gateway") {
     const { gatewayCommands } = await import("./proxy/tcp/gateway.ts");
@@ -53,7 +54,8 @@ async function start(argList: readonly string[]): Promise<number> {
     const { runLocal } = await import("./dev/commands.ts");
     return runLocal(name, args, output);
   }
-  if (name === "init" || name === "join") return (await import("./init/commands.ts")).runInit([name, ...args], output);
+  if (name === "init" || name === "join")
+    return (await import("./init/commands.ts")).runInit([name, ...args], output);
   if (args.length === 1 && (args[0] === "--version" || args[0] === "-version")) {
     const { versionText } = await import("../embed/version.ts");
     writeSync(1, versionText());

@@ -5,7 +5,7 @@ import { processIo } from "./etcdctl/io.ts";
 import { ctlCommands } from "./etcdctl/main.ts";
 import { utlCommands } from "./etcdutl/main.ts";
 import { type Command, type CommandOutput, nameOf } from "./flags/command.ts";
-import { initCommands } from "./init/commands.ts";
+import { initCommands, withSecretCommands } from "./init/commands.ts";
 
 const commands = {
   run: "Run a command against a temporary server:  etclite run -- npm test",
@@ -60,7 +60,7 @@ export async function handleHelpOrUnknownCommand(
       completeEtclite(others, commands, [
         ...initCommands,
         { ...ctl, use: "ctl" },
-        { ...utlCommands, use: "utl" },
+        { ...withSecretCommands(utlCommands), use: "utl" },
       ]),
     );
     return 0;
@@ -87,7 +87,7 @@ export async function handleHelpOrUnknownCommand(
 function suggestCommand(subcommand: string): string | undefined {
   const namesOf = (root: Command) => (root.commands ?? []).map(nameOf);
   const known = new Map<string, string>();
-  for (const name of namesOf(utlCommands)) known.set(name, `utl ${name}`);
+  for (const name of namesOf(withSecretCommands(utlCommands))) known.set(name, `utl ${name}`);
   for (const name of namesOf(ctlCommands(processIo(), { showsExtensions: true })))
     known.set(name, `ctl ${name}`);
   for (const name of Object.keys(commands)) known.set(name, name);

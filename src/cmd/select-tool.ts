@@ -24,7 +24,12 @@ const toolsBySubcommand: Readonly<Record<string, ToolName>> = {
   "grpc-proxy": "grpc-proxy",
 };
 /** etclite extensions, which are unavailable when the binary is invoked as etcd. */
-const extensionSubcommands: Readonly<Record<string, ToolName>> = { run: "run", dev: "dev", init: "init", join: "join" };
+const extensionSubcommands: Readonly<Record<string, ToolName>> = {
+  run: "run",
+  dev: "dev",
+  init: "init",
+  join: "join",
+};
 
 /**
  * Selects the tool to run. `argv0` is the executable's name or path, and `args` are the remaining arguments.

@@ -271,17 +271,33 @@ function checkBackup(settings: Settings): void {
 const tlsVersions = ["TLS1.2", "TLS1.3"];
 
 const replacedBySecret = [
-  "certFile", "keyFile", "clientCertFile", "clientKeyFile", "trustedCaFile", "autoTls", "clientCertAllowedHostname",
-  "peerCertFile", "peerKeyFile", "peerClientCertFile", "peerClientKeyFile", "peerTrustedCaFile", "peerAutoTls", "peerCertAllowedCn", "peerCertAllowedHostname",
+  "certFile",
+  "keyFile",
+  "clientCertFile",
+  "clientKeyFile",
+  "trustedCaFile",
+  "autoTls",
+  "clientCertAllowedHostname",
+  "peerCertFile",
+  "peerKeyFile",
+  "peerClientCertFile",
+  "peerClientKeyFile",
+  "peerTrustedCaFile",
+  "peerAutoTls",
+  "peerCertAllowedCn",
+  "peerCertAllowedHostname",
 ] as const;
 
 function checkClusterSecret(settings: Settings): void {
   if (settings.clusterSecretFile === "") return;
   const field = replacedBySecret.find((name) => String(settings[name] || "") !== "");
   if (field === undefined) return;
-  throw new ConfigError(`--cluster-secret-file provides all certificates, and conflicts with --${options[field].flag}: remove one of them`, {
-    settings: ["clusterSecretFile", field],
-  });
+  throw new ConfigError(
+    `--cluster-secret-file provides all certificates, and conflicts with --${options[field].flag}: remove one of them`,
+    {
+      settings: ["clusterSecretFile", field],
+    },
+  );
 }
 
 function checkTls(settings: Settings): void {

@@ -8,6 +8,7 @@ import { hasReason } from "../codec/errors/etcd-error.ts";
 import type * as wire from "../codec/gen/plain.ts";
 import type { Member } from "../codec/gen/plain.ts";
 import type { PlainInit } from "../codec/services.ts";
+import type { ProblemKind } from "../lib/problems.ts";
 import { abortPendingCalls, call, requiresLogin } from "./api.ts";
 import { explore } from "./explore.ts";
 import { samplesIn } from "./metrics-text.ts";
@@ -103,7 +104,7 @@ export class ClusterPoller {
     const members = state.members.map((now) =>
       now.status || now.problem ? now : { ...now, ...previous.get(now.member.ID), member: now.member },
     );
-    return { ...state, members };
+    return { ...state, members, risk: this.state?.risk ?? "" };
   }
 
   #pollWhenVisible(): void {
@@ -146,27 +147,11 @@ export async function read<Request, Response>(
   }
 }
 
-/**
- * Returns a member's problems. Every member reports all alarms, so only those raised by this member are
- * included.
- */
-export function problemsOf(state: MemberState): string[] {
-  const { member, status, problem } = state;
-  const reported = (status?.errors ?? []).map((text) => {
-    const [, id, alarm] = /^(?:memberID:(\d+) )?alarm:(\w+)$/.exec(text) ?? [];
-    if (alarm === undefined) return text;
-    if (id !== String(member.ID)) return "";
-    return isDiskFull(state) ? "disk is full" : `raised the ${alarm} alarm`;
-  });
-  return [problem, ...reported].filter((text) => text !== "");
-}
+export const hasProblem = (members: readonly MemberState[], ...kinds: ProblemKind[]): boolean =>
+  members.some(({ problems }) => problems.some(({ kind }) => kinds.includes(kind as ProblemKind)));
 
-/**
- * Whether the member's disk is full. Such a member raises NOSPACE itself and clears it when space is
- * available.
- */
-export const isDiskFull = ({ metrics }: MemberState): boolean =>
-  [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
+/** Such a member raises NOSPACE itself, and clears it when space is available. */
+export const isDiskFull = (state: MemberState): boolean => hasProblem([state], "disk-full");
 
 export interface SharedLogState {
   /** The URL of the database, without credentials. */
@@ -179,12 +164,12 @@ export function sharedLogOf({ metrics }: MemberState): SharedLogState | undefine
   return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
 }
 
-/** Returns the sample `etclite_witness_NAME` of a member; undefined if it has no witness or has not responded. */
-export const witnessSample = ({ metrics }: MemberState, name: "reachable" | "solo" | "can_take_over") =>
-  [...samplesIn(metrics)].find((sample) => sample.name === `etclite_witness_${name}`);
+/** Undefined if the member has no witness or has not responded. */
+export const witnessSample = ({ metrics }: MemberState) =>
+  [...samplesIn(metrics)].find(({ name }) => name === "etclite_witness_reachable");
 
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isHealthy(state: MemberState): boolean | undefined {
-  if (problemsOf(state).length > 0) return false;
+  if (state.problems.length > 0) return false;
   return state.status === undefined ? undefined : true;
 }

@@ -5,7 +5,8 @@ import { healthFacts } from "./health-summary.ts";
 
 describe("health summary", () => {
   const now = Date.UTC(2026, 0, 1);
-  const member = (name: string, metrics: string) => ({ member: { ID: 1n, name }, metrics }) as MemberState;
+  const member = (name: string, metrics: string, ...kinds: string[]) =>
+    ({ member: { ID: 1n, name }, metrics, problems: kinds.map((kind) => ({ kind })) }) as MemberState;
   const summarize = (...members: MemberState[]) =>
     healthFacts(members, now).map(({ name, text, isBad }) => `${name}: ${text}${isBad ? "!" : ""}`);
 
@@ -13,23 +14,22 @@ describe("health summary", () => {
     assert.deepEqual(summarize(member("a", ""), member("", "")), []);
   });
 
-  it("reports the earliest certificate expiry and clock skew", () => {
+  it("reports the earliest certificate expiry", () => {
     const certificate = (use: string, days: number) =>
       `etclite_certificate_days_left{endpoint="client",serial="01",subject="CN=\\"a\\"",use="${use}"} ${days}\n`;
-    const clock = (to: string, seconds: number) =>
-      `etclite_peer_clock_difference_seconds{To="${to}"} ${seconds}\n`;
     const far = certificate("authority", 3650) + certificate("server", 89.5);
-    assert.deepEqual(summarize(member("a", far + clock("1", 0.2))), ["Certificates: valid for 90 days"]);
+    assert.deepEqual(summarize(member("a", far)), ["Certificates: valid for 90 days"]);
     const soon = certificate("client", 12);
-    const [first, second] = healthFacts([member("a", far), member("b", soon + clock("1", -90))], now);
+    const [first] = healthFacts([member("a", far), member("b", soon, "certificate")], now);
     assert.deepEqual(first, {
       name: "Certificates",
       text: "valid for 12 days",
       more: "client, client port of b",
       isBad: true,
     });
-    assert.deepEqual(second, { name: "Clocks", text: "90 s apart", more: "b and a", isBad: true });
-    assert.deepEqual(summarize(member("a", certificate("server", -1))), ["Certificates: expired!"]);
+    assert.deepEqual(summarize(member("a", certificate("server", -1), "certificate")), [
+      "Certificates: expired!",
+    ]);
   });
 
   it("reports the latest backup and the lowest free disk space across members", () => {
@@ -39,10 +39,12 @@ describe("health summary", () => {
       "Latest backup: 30 s ago",
       "Free disk space: 2.0 GB",
     ]);
-    assert.deepEqual(summarize(member("a", backup(0)), member("b", "etclite_disk_full 1")), [
+    assert.deepEqual(summarize(member("a", backup(0), "backup"), member("b", "", "disk-full")), [
       "Latest backup: none yet!",
       "Disk: full!",
     ]);
-    assert.deepEqual(summarize(member("a", backup(now - 5 * 3_600_000))), ["Latest backup: 5 h ago!"]);
+    assert.deepEqual(summarize(member("a", backup(now - 5 * 3_600_000), "backup")), [
+      "Latest backup: 5 h ago!",
+    ]);
   });
 });

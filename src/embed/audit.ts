@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { extname } from "node:path";
 import { type Config, ConfigError } from "../config/config.ts";
+import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
 import type { LogRotation } from "../lib/runtime/rotating-file.ts";
@@ -39,7 +40,11 @@ export function denialPathOf(path: string): string {
  * Opens the audit log, or returns undefined if `--audit-log` is not set.
  * @throws ConfigError if a file cannot be opened.
  */
-export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefined {
+export function openAudit(
+  config: Config,
+  metrics: Metrics,
+  { problems }: Pick<Logger, "problems"> = {},
+): OpenAudit | undefined {
   const path = config.auditLog.replace(/^file:\/\//, "");
   if (path === "") return undefined;
   const rotation = {
@@ -71,6 +76,13 @@ export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefin
     "Total number of audit log lines, including dropped lines.",
     () => log.lines,
   );
+  let seen = { lines: 0, atMs: -Infinity };
+  problems?.observe(() => {
+    if (changes.droppedLines > seen.lines) seen = { lines: changes.droppedLines, atMs: performance.now() };
+    return performance.now() - seen.atMs < 600_000
+      ? [{ kind: "audit-log", text: `has dropped ${seen.lines} audit records` }]
+      : [];
+  });
   metrics.observed(
     "counter",
     "etclite_audit_log_dropped_lines_total",

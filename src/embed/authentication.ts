@@ -12,10 +12,10 @@ import { randomU32 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { watchFiles } from "../lib/runtime/watch-files.ts";
 import type { AuthenticationOptions } from "../server/auth/authentication.ts";
-import { readSecrets, tokenKeyOf } from "../transport/tls/cluster-secret.ts";
 import { type OpenTokensOptions, openTokens } from "../server/auth/open-tokens.ts";
 import { PasswordQueue } from "../server/auth/password-queue.ts";
 import { TokenOptionsError } from "../server/auth/token-options.ts";
+import { readSecrets, tokenKeyOf } from "../transport/tls/cluster-secret.ts";
 import { isSecure } from "./tls.ts";
 
 /** Password hashing may use half of the CPU cores, up to 4. */
@@ -37,7 +37,9 @@ export async function openAuthentication(
     digest: config.sharedLog === "" ? undefined : (prefix) => hash("sha256", prefix, "base64url"),
     files: { read: readFile, watch: watchFiles },
     environment: process.env,
-    ...(config.clusterSecretFile !== "" && !config.explicit.includes("auth-token") && derivedTokens(config.clusterSecretFile)),
+    ...(config.clusterSecretFile !== "" &&
+      !config.explicit.includes("auth-token") &&
+      derivedTokens(config.clusterSecretFile)),
   }).catch((cause) => {
     throw cause instanceof TokenOptionsError
       ? new ConfigError(cause.message, { settings: ["authToken"] })
@@ -63,7 +65,8 @@ export async function openAuthentication(
   };
 }
 
-const trustsCertificates = (config: Config): boolean => config.clientCertAuth || config.clusterSecretFile !== "";
+const trustsCertificates = (config: Config): boolean =>
+  config.clientCertAuth || config.clusterSecretFile !== "";
 
 /** The path is not part of the option's text, in which a comma would end it. */
 const derivedTokens = (file: string): Partial<OpenTokensOptions> => ({

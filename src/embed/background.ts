@@ -11,9 +11,10 @@ import type { EtcdServer } from "../server/etcd-server.ts";
 import { quotaBytes } from "../server/server-options.ts";
 import { alarmChange } from "../state/requests/alarm/alarm.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
-import type { ServerTls } from "./tls.ts";
+import { advertisedNameErrors, type ServerTls } from "./tls.ts";
+import { type Watched, watchProblems } from "./watch-problems.ts";
 
-export interface BackgroundOptions {
+export interface BackgroundOptions extends Watched {
   readonly config: Config;
   readonly logger: Logger;
   readonly server: EtcdServer;
@@ -24,6 +25,7 @@ export interface BackgroundOptions {
 export function startBackground(options: BackgroundOptions): { stop(): void } {
   const { config, logger, server, tls, metrics } = options;
   const started = [
+    watchProblems(logger.problems!, options),
     startAutoCompaction(config.autoCompaction, {
       clock: systemClock,
       logger: logger.at("mvcc"),
@@ -40,6 +42,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
     }),
     new CertificateWatch({
       identities: [tls.client, tls.peer].filter((identity) => identity !== undefined),
+      nameErrors: () => advertisedNameErrors(tls, config),
       witnessCertFile: config.witnessCert,
       clock: systemClock,
       logger: logger.at("tls"),

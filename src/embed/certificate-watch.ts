@@ -26,6 +26,8 @@ interface CertificateExpiry {
 
 export interface CertificateWatchOptions {
   readonly identities: readonly TlsIdentity[];
+  /** Why the certificates do not match the advertised URLs. */
+  readonly nameErrors?: () => string[];
   /** `--witness-cert`. It is first checked after one poll interval. */
   readonly witnessCertFile?: string;
   readonly clock: Clock;
@@ -46,7 +48,8 @@ export class CertificateWatch {
     this.#options = options;
     const { clock, metrics } = options;
     this.#check();
-    if (this.#certificates.length === 0 && !options.witnessCertFile) return;
+    for (const identity of options.identities) identity.onChange(() => this.#check());
+    if (options.identities.length === 0 && !options.witnessCertFile) return;
     metrics.collected(
       "gauge",
       "etclite_certificate_days_left",
@@ -86,9 +89,12 @@ export class CertificateWatch {
     this.#certificates = [...identities.flatMap(expiriesOf), ...this.#witnessCertificates];
     const nowMs = clock.wallMs();
     const warnedMs = new Map<string, number>();
+    const texts = this.#options.nameErrors?.() ?? [];
     for (const { labels, expiryMs } of this.#certificates) {
       const daysLeft = Math.floor((expiryMs - nowMs) / dayMs);
       if (daysLeft >= warnDays) continue;
+      const text = `the certificate ${labels["subject"]} in ${labels["file"]} ${expiryMs > nowMs ? "expires" : "expired"} on ${new Date(expiryMs).toISOString().slice(0, 10)}`;
+      texts.push(text);
       const name = JSON.stringify(labels);
       const lastMs = this.#warnedMs.get(name);
       const isDue = lastMs === undefined || clock.monotonicMs() - lastMs >= dayMs;
@@ -99,6 +105,7 @@ export class CertificateWatch {
       else logger.error("TLS certificate has expired", fields);
     }
     this.#warnedMs = warnedMs;
+    logger.problems?.set({ kind: "certificate", text: [...new Set(texts)].join("; ") || undefined });
   }
 }
 

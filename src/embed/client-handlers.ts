@@ -133,7 +133,7 @@ export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => bool
 /** Returns the metrics that each member reports for the console's overview page. */
 export const reportedMetrics = (metrics: Metrics): string =>
   metrics.expose((name) =>
-    /^etclite_(backup_newest|disk|certificate|peer_clock|witness)_|^etclite_shared_log_available$/.test(name),
+    /^etclite_(backup_newest|disk|certificate|witness)_|^etclite_shared_log_available$/.test(name),
   );
 
 function gaugesOf(server: EtcdServer) {

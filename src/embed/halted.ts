@@ -10,6 +10,7 @@ import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { problemOf } from "../lib/problems.ts";
 import { fixturesDirOf } from "../server/datadir/layout.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
@@ -17,6 +18,7 @@ import type { FetchHandler } from "../transport/http.ts";
 import { registerCorruptionMetric } from "./client-handlers.ts";
 import { openPorts } from "./listen.ts";
 import { openTls } from "./tls.ts";
+import { registerProblemMetric } from "./watch-problems.ts";
 
 /** Resolves when `stopped` does. @throws the system's error if a port cannot be bound. */
 export async function serveHalted(
@@ -34,6 +36,7 @@ export async function serveHalted(
   );
   const metrics = new Metrics();
   registerCorruptionMetric(metrics, () => true);
+  registerProblemMetric(metrics, () => [problemOf({ kind: "corruption", text: error.message })]);
   const fetchMetrics = createMetricsHandler({
     hostWhitelist: config.hostWhitelist,
     metrics,

@@ -9,8 +9,9 @@ import { registerTransportMetrics } from "../api/grpc/transport-metrics.ts";
 import { backupOnEmptyOf } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Clock } from "../lib/clock.ts";
-import type { Logger } from "../lib/logger.ts";
+import { type Logger, withProblems } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { Problems } from "../lib/problems.ts";
 import { nodeDisk } from "../lib/runtime/disk.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
@@ -184,6 +185,7 @@ async function startOn(options: MemberOptions, data: DataDir, mode: StartMode = 
     const startup = {
       ...options,
       ...mode,
+      logger: withProblems(options.logger, new Problems(systemClock)),
       data,
       metrics: new Metrics().include(options.lastingMetrics ?? new Metrics()),
       shutdown,
@@ -214,7 +216,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config, logger);
   await defragmentIfAboveThreshold(config, logger, data);
 
-  const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);
+  const audit =
+    config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics, logger);
   shutdown.defer(() => audit?.close());
   const tracer = await startTracing(config, logger);
   shutdown.defer(() => tracer?.stop());
@@ -242,7 +245,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   fillInPorts(clientUrls, ports.clientPorts);
   registerTransportMetrics(metrics, ports.clients);
   await peerPort?.open(server, backups?.checkpoint);
-  const background = startBackground({ ...startup, server, tls });
+  const background = startBackground({ ...startup, server, tls, monitor });
   shutdown.defer(() => background.stop());
   shutdown.defer(() => health.set(false));
   shutdown.defer(() => witnessOf(server)?.prepareToStop());
@@ -377,7 +380,11 @@ function serverOptions(
     walFiles:
       data.walDir === undefined ? undefined : { disk: nodeDisk, dir: data.walDir, clock: systemClock },
     openWal: (metadata, from) => data.openWal({ metadata, onSync }, from),
-    reportDetails: () => ({ metrics: reportedMetrics(registry), etcliteVersion }),
+    reportDetails: () => ({
+      metrics: reportedMetrics(registry),
+      problems: logger.problems!.list(),
+      etcliteVersion,
+    }),
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {
       if (auto?.initialCluster) return auto.initialCluster.urlsByName;

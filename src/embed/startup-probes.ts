@@ -5,10 +5,12 @@ import type { HealthSource } from "../api/http/health.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { problemOf } from "../lib/problems.ts";
 import { fixturesDirOf } from "../server/datadir/layout.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { openTls } from "./tls.ts";
+import { registerProblemMetric } from "./watch-problems.ts";
 
 const health: HealthSource = {
   alarms: () => [],
@@ -28,8 +30,10 @@ export async function openStartupProbes(
   const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
   const fixturesDir = fixturesDirOf(config);
   const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
+  const exposed = metrics ? new Metrics().include(metrics) : new Metrics();
+  registerProblemMetric(exposed, () => [problemOf({ kind: "no-response", text: "has not started" })]);
   const fetchMetrics = createMetricsHandler({
-    metrics: metrics ? new Metrics().include(metrics) : new Metrics(),
+    metrics: exposed,
     health: { ...health, dependency },
     logger: logger.at("http"),
     hostWhitelist: config.hostWhitelist,

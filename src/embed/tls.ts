@@ -6,10 +6,10 @@ import { type Config, ConfigError } from "../config/config.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
 import { hostnameError } from "../transport/tls/certificate-names.ts";
-import { issueFromSecret } from "../transport/tls/cluster-secret.ts";
-import type { CertificateRequest } from "../transport/tls/issue.ts";
 import { checkRuntime, hasUnsupportedKeyUsage } from "../transport/tls/check-runtime.ts";
 import { keyUsageMessage } from "../transport/tls/client-error.ts";
+import { issueFromSecret } from "../transport/tls/cluster-secret.ts";
+import type { CertificateRequest } from "../transport/tls/issue.ts";
 import { certificatesIn } from "../transport/tls/read-pem.ts";
 import { selfSigned } from "../transport/tls/self-signed.ts";
 import { TlsIdentity } from "../transport/tls/tls-identity.ts";
@@ -199,8 +199,15 @@ function withClusterSecret(settings: TlsSettings, config: Config): TlsSettings {
   const [{ side }, file] = [settings, config.clusterSecretFile];
   if (file === "") return settings;
   const serverName = side === "peer" ? config.peerServerName || memberHost : "";
-  const urls = [...config.advertiseClientUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls, ...config.listenMetricsUrls];
-  const hosts = urls.flatMap(({ scheme, hostname }) => (scheme.startsWith("http") && !/^[0.:]*$/.test(hostname) ? hostname : []));
+  const urls = [
+    ...config.advertiseClientUrls,
+    ...config.listenClientUrls,
+    ...config.listenClientHttpUrls,
+    ...config.listenMetricsUrls,
+  ];
+  const hosts = urls.flatMap(({ scheme, hostname }) =>
+    scheme.startsWith("http") && !/^[0.:]*$/.test(hostname) ? hostname : [],
+  );
   const request: CertificateRequest = {
     name: { O: "etclite" },
     usages: side === "peer" ? ["serverAuth", "clientAuth"] : ["serverAuth"],

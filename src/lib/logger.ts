@@ -6,6 +6,7 @@
  * rather than a file and line from the stack.
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
+import type { Problems } from "./problems.ts";
 
 export type { LogFields, LogValue } from "./log-encoding.ts";
 
@@ -39,6 +40,8 @@ export type Component =
   | "tls";
 
 export interface Logger {
+  /** Set in a running member. Code that logs a lasting fault also lists it here, and removes it when it ends. */
+  readonly problems?: Problems;
   /** Whether this level is logged. Check it before computing expensive fields. */
   enabled(level: LogLevel): boolean;
   debug(message: string, fields?: LogFields): void;
@@ -166,3 +169,16 @@ export const silentLogger: Logger = {
   at: () => silentLogger,
   named: () => silentLogger,
 };
+
+/** Returns a logger that carries `problems`, as do all loggers that derive from it. */
+export const withProblems = (logger: Logger, problems: Problems): Logger => ({
+  problems,
+  enabled: logger.enabled.bind(logger),
+  debug: logger.debug.bind(logger),
+  info: logger.info.bind(logger),
+  warn: logger.warn.bind(logger),
+  error: logger.error.bind(logger),
+  fatal: logger.fatal.bind(logger),
+  at: (caller) => withProblems(logger.at(caller), problems),
+  named: (name) => withProblems(logger.named(name), problems),
+});

@@ -3,6 +3,7 @@ import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { bootstrapRaft, type RaftBootstrapOptions, type Recovery } from "../replication/raft/bootstrap.ts";
 import type { RaftSettings } from "../replication/raft/options.ts";
 import type { RaftReplicatedLog } from "../replication/raft/raft-replicated-log.ts";
+import { formatId } from "../state/membership/member.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
@@ -39,7 +40,19 @@ export async function createRaftServer(options: RaftServerOptions): Promise<Raft
     beforeStart,
   });
   const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
-  return new EtcdServer({ ...options, diskSpace, state, replayIndex, peers }, connect(peers));
+  const server = new EtcdServer({ ...options, diskSpace, state, replayIndex, peers }, connect(peers));
+  // The prober adds the cause, once it knows one.
+  options.logger.problems?.observe(() =>
+    server.cluster
+      .members()
+      .filter(({ id }) => id !== server.cluster.localId && peers.activeSinceMs(id) === undefined)
+      .map(({ id }) => ({
+        kind: "peer",
+        subject: formatId(id),
+        text: `cannot reach member ${formatId(id)}`,
+      })),
+  );
+  return server;
 }
 
 /**

@@ -4,10 +4,12 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId, Revision } from "../../lib/ids.ts";
+import { riskOf, withAllProblems } from "../../server/members/member-states.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
+import { checkPassword } from "./auth/authenticate.ts";
 import { asCaller, audited, callerOf, checkNotStale } from "./caller.ts";
 import { memberMessage } from "./cluster.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
@@ -181,19 +183,48 @@ export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages("ClusterStateRequest", "ClusterStateResponse", async ({ alone }, call) => {
-    const caller = await callerOf(server, call);
-    const states = alone ? server.memberStates.localOnly() : await server.memberStates.all();
-    return {
-      header: responseHeader(server),
-      authEnabled: server.auth.enabled,
-      leader: server.log.leader,
-      leaderMs: BigInt(Math.round(server.log.leaderAgeMs)),
-      members: states.map(({ member, ...state }) => ({ member: memberMessage(member), ...state })),
-      alarms: [...server.status.alarms()],
-      user: caller?.username ?? "",
-    };
-  });
+  return unaryMessages("ClusterStateRequest", "ClusterStateResponse", async ({ alone }, call) =>
+    clusterStateOf(server, alone, (await callerOf(server, call))?.username),
+  );
+}
+
+/** Explore.CheckCluster: compares a password with this member's copy of the users, which may be stale, so it grants nothing else. */
+export const checkClusterMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etclitepb.Explore/CheckCluster",
+  access: "anyone",
+  learnerServes: "all",
+  handler: (server) =>
+    unaryMessages("CheckClusterRequest", "ClusterStateResponse", async ({ name, password }, call) => {
+      let user: string | undefined;
+      if (server.auth.enabled) {
+        if (name !== "") await checkPassword(server, call, name, password);
+        user = name || (await callerOf(server, call))?.username;
+        if (!user) throw errors.userEmpty();
+        if (!server.auth.state.user(user)) throw errors.permissionDenied();
+      }
+      await server.log.witness?.inspect();
+      return clusterStateOf(server, false, user);
+    }),
+};
+
+async function clusterStateOf(server: MaintenanceSource, alone: boolean, user = "") {
+  const { log, memberStates } = server;
+  const states = withAllProblems(alone ? memberStates.localOnly() : await memberStates.all());
+  return {
+    header: responseHeader(server),
+    authEnabled: server.auth.enabled,
+    leader: log.leader,
+    leaderMs: BigInt(Math.round(log.leaderAgeMs)),
+    members: states.map(({ member, ...state }) => ({ member: memberMessage(member), ...state })),
+    alarms: [...server.status.alarms()],
+    user,
+    risk: alone
+      ? ""
+      : riskOf(
+          states,
+          log.dependency ? "shared log" : log.witness?.status.witnessId ? "witness" : "majority",
+        ),
+  };
 }
 
 /** Explore.BackupState: reports the backup lag. Only the member that writes the backup knows it. */

@@ -31,7 +31,10 @@ import type { StateMachine } from "../../state/state-machine.ts";
 export interface ClusterSource {
   readonly store: MvccStore;
   readonly cluster: Cluster;
-  readonly log: Pick<ReplicatedLog, "term" | "leader" | "leaderAgeMs" | "reconfiguration" | "witness">;
+  readonly log: Pick<
+    ReplicatedLog,
+    "term" | "leader" | "leaderAgeMs" | "reconfiguration" | "witness" | "dependency"
+  >;
 }
 
 export interface RpcServer extends ClusterSource {

@@ -32,6 +32,7 @@ import { observeMethod } from "./election/observe.ts";
 import {
   auditLinesMethod,
   backupStateMethod,
+  checkClusterMethod,
   clusterStateMethod,
   defragmentMemberMethod,
   findKeysMethod,
@@ -132,6 +133,7 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   timesOfMethod,
   auditLinesMethod,
   clusterStateMethod,
+  checkClusterMethod,
   findKeysMethod,
   backupStateMethod,
   listRecoveryPointsMethod,

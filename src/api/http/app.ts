@@ -104,12 +104,20 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
     const { method, headers } = request;
     const rejection = checkHost(headers, peer);
     if (rejection !== undefined) return rejection;
-    if (options.hasClusterSecret && peer.certificateCommonName !== "root" && routedPath(request).startsWith("/debug"))
+    if (
+      options.hasClusterSecret &&
+      peer.certificateCommonName !== "root" &&
+      routedPath(request).startsWith("/debug")
+    )
       return httpError("403 this path needs the certificate of root\n", 403);
     if (!options.gateway) {
       // This precedes CORS, so that a browser's preflight for these paths fails too.
       if (disabledPaths.has(routedPath(request))) return gatewayDisabled();
-    } else if (peer.certificateCommonName && !options.hasClusterSecret && options.isAuthEnabled?.() === true) {
+    } else if (
+      peer.certificateCommonName &&
+      !options.hasClusterSecret &&
+      options.isAuthEnabled?.() === true
+    ) {
       // etcd rejects these too, because its gateway would call the server with its own certificate instead of
       // the client's.
       if (gatewayPath.test(routedPath(request))) return commonNameError();

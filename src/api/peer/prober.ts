@@ -22,6 +22,8 @@ export class Prober {
   #timer: Timer | undefined;
   #averageMs = 0;
   #driftMs = 0;
+  /** The part of the drift that the duration of the probe cannot explain. */
+  #certainDriftMs = 0;
   /** Why the last probe failed, if it did. */
   #error: string | undefined;
   #nextReportMs: number;
@@ -38,12 +40,14 @@ export class Prober {
     this.#timer?.cancel();
     // Otherwise the clock drift alert would keep firing after the member is replaced.
     this.#options.series.clockDifferenceSeconds.set(0);
+    this.#listProblems();
   }
 
   #scheduleProbe(delayMs: number): void {
     if (this.#stopping.signal.aborted) return;
     this.#timer = this.#options.clock.after(delayMs, () => {
       void this.#probe().then((nextDelayMs) => {
+        if (!this.#stopping.signal.aborted) this.#listProblems(this.#error, this.#certainDriftMs);
         this.#report();
         this.#scheduleProbe(nextDelayMs);
       });
@@ -71,6 +75,7 @@ export class Prober {
       const lastMs = this.#averageMs === 0 ? tripMs : this.#averageMs;
       this.#averageMs = (1 - sampleWeight) * lastMs + sampleWeight * tripMs;
       this.#driftMs = clock.wallMs() - remoteWallMs - this.#averageMs / 2;
+      this.#certainDriftMs = Math.abs(clock.wallMs() - remoteWallMs - tripMs / 2) - tripMs / 2;
       series.clockDifferenceSeconds.set(this.#driftMs / 1000);
       this.#error = undefined;
       if (response.headers.has("keep-alive")) return limits.keepAliveProbeIntervalMs;
@@ -78,6 +83,13 @@ export class Prober {
       this.#error = (error as Error).message;
     }
     return limits.probeIntervalMs;
+  }
+
+  #listProblems(error?: string, driftMs = 0): void {
+    const [{ problems }, subject] = [this.#logger, formatId(this.#options.peerId)];
+    const drift = `its clock differs by ${Math.round(driftMs / 1000)} s from that of member ${subject}`;
+    problems?.set({ kind: "peer", subject, text: error && `cannot reach member ${subject}: ${error}` });
+    problems?.set({ kind: "clock", subject, text: driftMs > driftMaxMs ? drift : undefined });
   }
 
   #report(): void {

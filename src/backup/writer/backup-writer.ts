@@ -5,6 +5,7 @@
 
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
+import type { Fault } from "../../lib/problems.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import {
   type Checkpoint,
@@ -31,6 +32,8 @@ const pollIntervalMsMax = 1000;
 const pollIntervalMsMin = 100;
 /** How long shutdown waits for the last entries to be uploaded. */
 const stopTimeoutMs = 1000;
+/** A backup that is this much older than `--backup-delay` allows is a problem. */
+const lateAfterMs = 300_000;
 
 export class BackupWriter {
   readonly #deps: BackupDependencies;
@@ -65,6 +68,7 @@ export class BackupWriter {
     const checkpoint = decodeCheckpoint(await deps.checkpoint.read());
     const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), checkpoint);
     writer.#schedulePoll();
+    deps.logger.problems?.observe(() => writer.#faults());
     return writer;
   }
 
@@ -99,6 +103,24 @@ export class BackupWriter {
       latestMs: isRestorable ? Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)) : 0,
       waitingEntries,
     };
+  }
+
+  #faults(): Fault[] {
+    const [{ progress }, { clock, settings, target }] = [this, this.#deps];
+    if (progress === undefined) return [];
+    const isLate =
+      clock.wallMs() - progress.latestMs > settings.delayMs + lateAfterMs && !this.#housekeeper.hasProblem;
+    const lack =
+      progress.latestMs === 0
+        ? "has no confirmed recovery point yet"
+        : `lacks the writes since ${new Date(progress.latestMs).toISOString()}`;
+    const error = this.#failures.message;
+    const text = error
+      ? `cannot back up to ${target.location}: ${error}`
+      : isLate
+        ? `the backup ${lack}`
+        : undefined;
+    return [{ kind: "backup", text }, ...this.#housekeeper.faults];
   }
 
   /** Upper bound of the time that the entry after `index` has been waiting. */

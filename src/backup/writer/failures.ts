@@ -26,6 +26,11 @@ export class Failures {
     this.#counter = counter;
   }
 
+  /** The latest error, until the next success. */
+  get message(): string | undefined {
+    return this.#count === 0 ? undefined : messageOf(this.#last);
+  }
+
   /** Whether the next retry is not due yet. */
   get isBackingOff(): boolean {
     return this.#clock.monotonicMs() < this.#retryAtMs;

@@ -1,4 +1,5 @@
 /** Applies retention, and checks that a restore would choose this history. Runs in the background: no upload waits for it. */
+import type { Fault } from "../../lib/problems.ts";
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
 import type { History } from "../histories.ts";
 import { isTimelineId } from "../names.ts";
@@ -41,6 +42,7 @@ export class Housekeeper {
   /** By the ID of each history's tip, as of the previous run. */
   #observed = new Map<string, Observation>();
   #problem: RestoreProblem | undefined;
+  #retentionError: string | undefined;
   #rechecks = 0;
   /** The timelines in the latest listing. */
   #known = new Set<string>();
@@ -54,6 +56,24 @@ export class Housekeeper {
   /** Whether an automatic restore would wait, or restore another history. */
   get hasProblem(): boolean {
     return this.#problem !== undefined;
+  }
+
+  get faults(): Fault[] {
+    const [problem, error] = [this.#problem, this.#retentionError];
+    return [
+      {
+        kind: "restore",
+        text: problem && `an automatic restore would fail: ${problem.error}`,
+        remedy: problem?.action,
+      },
+      {
+        kind: "backup",
+        subject: "retention",
+        text: error && `cannot remove old backups: ${error}`,
+        remedy:
+          "allow deletions in the target, or set a --backup-retention that is longer than the target's own",
+      },
+    ];
   }
 
   /** Starts a run after each verified snapshot, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
@@ -105,12 +125,15 @@ export class Housekeeper {
   async #run(writer: TimelineWriter | undefined, signal: AbortSignal): Promise<void> {
     const { target, clock, logger, settings } = this.#deps;
     const startMs = clock.monotonicMs();
+    let failure: string | undefined;
     const warn = (error: Error) => {
-      if (!signal.aborted)
-        logger.warn("failed to remove old backups", { target: target.location, error: error.message });
+      if (signal.aborted) return;
+      failure = error.message;
+      logger.warn("failed to remove old backups", { target: target.location, error: error.message });
     };
     await this.#applyRetention(writer, signal).catch(warn);
     if (!signal.aborted) await target.removeUnfinished(unfinishedMs).catch(warn);
+    this.#retentionError = failure;
     const endMs = clock.monotonicMs();
     const budgetMs = (this.#listedFiles / listedFilesPerInterval) * intervalMs;
     const recheckMs = Math.max(intervalMs, budgetMs) * recheckFraction * 4 ** this.#rechecks;

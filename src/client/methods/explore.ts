@@ -2,7 +2,13 @@
 import { Explore } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
-export const { auditLines, backupState, removeWitness, revisionAt, timesOf, witnessStatus } = clientMethods(
-  Explore,
-  ["auditLines", "backupState", "revisionAt", "timesOf", "witnessStatus"],
-);
+export const {
+  auditLines,
+  backupState,
+  checkCluster,
+  clusterState,
+  removeWitness,
+  revisionAt,
+  timesOf,
+  witnessStatus,
+} = clientMethods(Explore, ["auditLines", "backupState", "revisionAt", "timesOf", "witnessStatus"]);

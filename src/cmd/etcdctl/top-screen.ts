@@ -115,7 +115,7 @@ function writesPerSecond(sample: MemberSample, before: readonly MemberSample[]):
 }
 
 /** Wraps text at spaces into lines of at most `width` characters where possible. */
-function wrapped(text: string, width: number): string[] {
+export function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
   for (const arg of text.split(" ")) {

@@ -3,7 +3,6 @@ import { type Command, type CommandOutput, runCommand } from "../flags/command.t
 import { checkShell } from "../flags/completion-script.ts";
 import { text } from "../flags/define-flag.ts";
 import type { Flag } from "../flags/flags.ts";
-import { secretCommands } from "../init/commands.ts";
 import { ExitCode } from "./exit-codes.ts";
 import { backupRestoreFlags, fromFlag, keyFlags, restoreFlags } from "./snapshot-restore-flags.ts";
 
@@ -49,7 +48,6 @@ export const utlCommands: Command = {
   short: "An administrative command line tool for etcd3.",
   persistentFlags: globalFlags,
   commands: [
-    ...secretCommands,
     {
       use: "backups --from {target}",
       short: "Lists the recovery points in a continuous backup (see --backup-to)",
@@ -213,11 +211,15 @@ export const utlCommands: Command = {
 };
 
 /** Runs an etcdutl command and resolves to the exit status. */
-export async function runUtl(argv: readonly string[], output: CommandOutput): Promise<number> {
+export async function runUtl(
+  argv: readonly string[],
+  output: CommandOutput,
+  root = utlCommands,
+): Promise<number> {
   if (argv[0] === "__complete") {
     const { complete } = await import("../flags/complete.ts");
-    output.out(complete(utlCommands, argv.slice(1)));
+    output.out(complete(root, argv.slice(1)));
     return ExitCode.success;
   }
-  return runCommand(utlCommands, argv, output);
+  return runCommand(root, argv, output);
 }

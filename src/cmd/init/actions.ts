@@ -16,9 +16,16 @@ export async function init(call: CommandCall): Promise<void> {
   const members = args.flatMap((arg) => arg.split(",")).map(peerEntryOf);
   for (const parts of [0, 1].map((at) => members.map((member) => member.split("=")[at]))) {
     const repeated = parts.find((part, at) => parts.indexOf(part) < at);
-    if (repeated) throw new Error(`${repeated} is listed twice: each member needs its own name, and its own host or port`);
+    if (repeated)
+      throw new Error(
+        `${repeated} is listed twice: each member needs its own name, and its own host or port`,
+      );
   }
-  const [witness, witnessDir, backup] = [flags.string("witness"), flags.string("witness-dir"), flags.string("backup-to")];
+  const [witness, witnessDir, backup] = [
+    flags.string("witness"),
+    flags.string("witness-dir"),
+    flags.string("backup-to"),
+  ];
   if (witness && members.length !== 2) throw new Error("--witness needs exactly two members");
   if (witnessDir && !witness) throw new Error("--witness-dir needs --witness");
   const setup = {
@@ -30,19 +37,26 @@ export async function init(call: CommandCall): Promise<void> {
       ...(backup && { "backup-to": backup.includes("://") ? backup : resolve(backup) }),
       ...(witness && { witness }),
     },
-    files: { "cluster-secret-file": generateSecret(), ...(witnessDir && (await readWitnessFiles(witnessDir))) },
+    files: {
+      "cluster-secret-file": generateSecret(),
+      ...(witnessDir && (await readWitnessFiles(witnessDir))),
+    },
   };
   await configureHost(setup, call);
   output.err("Store a copy of the cluster secret elsewhere: backups do not contain it.\n");
   if (members.length < 2) return;
-  if (members.length === 2 && !witness) output.err("Without --witness, two members stop when either fails.\n");
-  output.err('On each other host, run "etclite join" and enter this token. It gives full access to the cluster.\n');
+  if (members.length === 2 && !witness)
+    output.err("Without --witness, two members stop when either fails.\n");
+  output.err(
+    'On each other host, run "etclite join" and enter this token. It gives full access to the cluster.\n',
+  );
   output.out(`${encodeJoinToken(setup)}\n`);
 }
 
 /** Converts NAME=HOST[:PORT] to an entry of `initial-cluster`. */
 function peerEntryOf(arg: string): string {
-  const [, name, host, port = "2379"] = /^(\w[\w.-]*)=([\w.-]+|\[[\da-f:.]+\])(?::([1-9]\d*))?$/i.exec(arg) ?? [];
+  const [, name, host, port = "2379"] =
+    /^(\w[\w.-]*)=([\w.-]+|\[[\da-f:.]+\])(?::([1-9]\d*))?$/i.exec(arg) ?? [];
   if (name === undefined || Number(port) > 65_534 || host === "0.0.0.0" || host === "[::]") {
     throw new Error(
       `invalid member ${JSON.stringify(arg)}: expected NAME=HOST or NAME=HOST:PORT with an address that others can reach, such as node1=10.0.0.1 or node1=[fd00::1]`,
@@ -54,9 +68,15 @@ function peerEntryOf(arg: string): string {
 async function readWitnessFiles(dir: string): Promise<Record<string, string>> {
   const [keyName, ...others] = readdirSync(dir).filter((name) => name.endsWith(".key"));
   if (keyName === undefined || others.length > 0)
-    throw new Error(`--witness-dir: expected ca.crt, one USER.crt and one USER.key in ${dir}, from \`etclite utl cert USER\``);
+    throw new Error(
+      `--witness-dir: expected ca.crt, one USER.crt and one USER.key in ${dir}, from \`etclite utl cert USER\``,
+    );
   const pair = await readPair(resolve(dir, keyName.replace(/key$/, "crt")), resolve(dir, keyName));
-  return { "witness-cacert": readFileSync(resolve(dir, "ca.crt"), "utf8"), "witness-cert": pair.cert, "witness-key": `${pair.key}\n` };
+  return {
+    "witness-cacert": readFileSync(resolve(dir, "ca.crt"), "utf8"),
+    "witness-cert": pair.cert,
+    "witness-key": `${pair.key}\n`,
+  };
 }
 
 export async function join(call: CommandCall): Promise<void> {
@@ -71,23 +91,33 @@ export async function joinToken(call: CommandCall): Promise<void> {
   const all = readSettings(call);
   await readSecrets(String(all["cluster-secret-file"]));
   const shared = Object.entries(all).filter(([key]) => !isHostSetting(key));
-  const files = shared.flatMap(([key, path]) => (key in carriedFiles && path ? [[key, readFileSync(String(path), "utf8")]] : []));
+  const files = shared.flatMap(([key, path]) =>
+    key in carriedFiles && path ? [[key, readFileSync(String(path), "utf8")]] : [],
+  );
   const settings = Object.fromEntries(shared.filter(([key]) => !(key in carriedFiles)));
   call.output.out(`${encodeJoinToken({ settings, files: Object.fromEntries(files) })}\n`);
 }
 
 function readSettings(call: CommandCall): Record<string, unknown> {
   const path = configFileOf(call);
-  if (!existsSync(path)) throw new Error(`${path} does not exist: run this on a member's host, or set --config-file`);
+  if (!existsSync(path))
+    throw new Error(`${path} does not exist: run this on a member's host, or set --config-file`);
   const settings = parse(readFileSync(path, "utf8"), { prettyErrors: false });
-  if (!settings?.["cluster-secret-file"]) throw new Error(`${path} does not set cluster-secret-file; \`etclite init\` writes a file that does`);
+  if (!settings?.["cluster-secret-file"])
+    throw new Error(`${path} does not set cluster-secret-file; \`etclite init\` writes a file that does`);
   return settings;
 }
 
 export async function cert(call: CommandCall): Promise<void> {
-  const { flags, args: [user = ""], output } = call;
+  const {
+    flags,
+    args: [user = ""],
+    output,
+  } = call;
   if (!/^\w[\w.:@-]{0,63}$/.test(user) || user.toLowerCase() === "ca")
-    throw new Error(`invalid user name ${JSON.stringify(user)}: expected up to 64 letters, digits and any of "_.:@-", and not "ca"`);
+    throw new Error(
+      `invalid user name ${JSON.stringify(user)}: expected up to 64 letters, digits and any of "_.:@-", and not "ca"`,
+    );
   const days = Number(flags.int("days"));
   if (days < 0) throw new Error(`--days must not be negative, but is ${days}`);
   if (days > 0 && Date.now() < plausibleFromMs)
@@ -103,8 +133,11 @@ export async function cert(call: CommandCall): Promise<void> {
     { name: `${user}.key`, text: issued.key },
   ];
   await createFiles(dir, files, "choose another --out");
-  output.out(`Wrote ${files.map(({ name }) => name).join(", ")} to ${dir}, valid until ${new Date(untilMs).toISOString().slice(0, 10)}.\n`);
-  if (user !== "root") output.out(`If the user does not exist yet: etclite ctl user add ${user} --no-password --grant PREFIX\n`);
+  output.out(
+    `Wrote ${files.map(({ name }) => name).join(", ")} to ${dir}, valid until ${new Date(untilMs).toISOString().slice(0, 10)}.\n`,
+  );
+  if (user !== "root")
+    output.out(`If the user does not exist yet: etclite ctl user add ${user} --no-password --grant PREFIX\n`);
 }
 
 export async function secret({ output }: CommandCall): Promise<void> {

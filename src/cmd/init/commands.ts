@@ -23,7 +23,10 @@ const configFile = text(
 );
 const hostFlags = [
   configFile,
-  text("data-dir", "The data directory (default: /var/lib/etclite/data for /etc/etclite, or else NAME.etcd beside the file)"),
+  text(
+    "data-dir",
+    "The data directory (default: /var/lib/etclite/data for /etc/etclite, or else NAME.etcd beside the file)",
+  ),
   text("name", "This host's name in the list of members (default: the one with a local address)"),
 ];
 
@@ -39,7 +42,10 @@ peer port is the next one.`,
     example: "  etclite init\n  etclite init node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",
     flags: [
       ...hostFlags,
-      text("backup-to", "The target of a continuous backup: s3://BUCKET/PREFIX, or a directory that all members share"),
+      text(
+        "backup-to",
+        "The target of a continuous backup: s3://BUCKET/PREFIX, or a directory that all members share",
+      ),
       text("witness", "The URL of the witness, for two members"),
       text("witness-dir", 'The directory that "etclite utl cert" has written on the witness\'s server'),
     ],
@@ -49,13 +55,15 @@ peer port is the next one.`,
     use: "join",
     short: "Configures another host of a cluster, from the join token on standard input",
     checkArgs: (args) =>
-      args.length > 0 ? "expected the join token on standard input, because all users can see a command's arguments" : undefined,
+      args.length > 0
+        ? "expected the join token on standard input, because all users can see a command's arguments"
+        : undefined,
     flags: hostFlags,
     run: action("join"),
   },
 ];
 
-export const secretCommands: readonly Command[] = [
+const secretCommands: readonly Command[] = [
   {
     use: "cert <user>",
     short: "Issues ca.crt, USER.crt and USER.key from the cluster secret",
@@ -77,6 +85,11 @@ export const secretCommands: readonly Command[] = [
   },
   { use: "secret", short: "Prints a new secret for --cluster-secret-file", run: action("secret") },
 ];
+
+export const withSecretCommands = (utl: Command): Command => ({
+  ...utl,
+  commands: [...utl.commands!, ...secretCommands].sort((a, b) => (a.use < b.use ? -1 : 1)),
+});
 
 /** `args` begins with the command's name. Resolves with the exit status. */
 export const runInit = (args: readonly string[], output: CommandOutput): Promise<number> =>

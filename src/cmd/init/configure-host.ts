@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
-import { mkdir, open, readFile, rm } from "node:fs/promises";
+import { open, readFile, rm } from "node:fs/promises";
 import { hostname, networkInterfaces } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseDocument, stringify } from "yaml";
@@ -34,10 +34,14 @@ interface NewFile {
 }
 
 /** Whether a key of the configuration file applies to only one member. */
-export const isHostSetting = (key: string): boolean => /^(name|data-dir|wal-dir|force-new-cluster)$|-urls$/.test(key);
+export const isHostSetting = (key: string): boolean =>
+  /^(name|data-dir|wal-dir|force-new-cluster)$|-urls$/.test(key);
 
 export const configFileOf = ({ flags }: CommandCall): string =>
-  resolve(flags.string("config-file") || (existsSync(dirname(service.configFile)) ? service.configFile : "etclite.yml"));
+  resolve(
+    flags.string("config-file") ||
+      (existsSync(dirname(service.configFile)) ? service.configFile : "etclite.yml"),
+  );
 
 /** @throws Error with a remedy. No file has been changed then. */
 export async function configureHost({ settings, files }: ClusterSetup, call: CommandCall): Promise<void> {
@@ -48,8 +52,12 @@ export async function configureHost({ settings, files }: ClusterSetup, call: Com
   const local = await localMember(members, flags.string("name"));
   const configFile = configFileOf(call);
   const [dir, isService] = [dirname(configFile), configFile === service.configFile];
-  const dataDir = resolve(flags.string("data-dir") || (isService ? service.dataDir : join(dir, `${local.name}.etcd`)));
-  const carried = Object.entries(carriedFiles).flatMap(([key, name]) => (files[key] ? [{ key, name, text: files[key] }] : []));
+  const dataDir = resolve(
+    flags.string("data-dir") || (isService ? service.dataDir : join(dir, `${local.name}.etcd`)),
+  );
+  const carried = Object.entries(carriedFiles).flatMap(([key, name]) =>
+    files[key] ? [{ key, name, text: files[key] }] : [],
+  );
   const text = [
     "# This member. `etclite help flags` describes all settings. Restart the server after a change.\n",
     stringify({ name: local.name, "data-dir": dataDir, ...urlsOf(local) }),
@@ -58,23 +66,39 @@ export async function configureHost({ settings, files }: ClusterSetup, call: Com
     "\n# The cluster secret provides TLS and authentication. Anyone who can read it has full access.\n",
     stringify(Object.fromEntries(carried.map(({ key, name }) => [key, join(dir, name)]))),
   ].join("");
-  const loaded = await loadConfig({ args: [`--config-file=${configFile}`], env: {}, readFile: () => text, defaultHost: () => undefined });
+  const loaded = await loadConfig({
+    args: [`--config-file=${configFile}`],
+    env: {},
+    readFile: () => text,
+    defaultHost: () => undefined,
+  });
   if (loaded.kind === "invalid") throw new Error(String(loaded.notices.at(-1)?.fields?.["error"]));
   // The configuration is last, so that it exists only if the set is complete.
   const all = [...carried, { name: basename(configFile), text }];
   try {
     if (!existsSync(configFile)) await requireNoData(dataDir);
-    await createFiles(dir, all, "choose a --config-file in another directory", isService ? serviceUserId() : undefined);
+    await createFiles(
+      dir,
+      all,
+      "choose a --config-file in another directory",
+      isService ? serviceUserId() : undefined,
+    );
   } catch (error) {
     if ((error as { code?: string }).code !== "EACCES") throw error;
     throw new Error(`${messageOf(error)}: run this as root, or choose another --config-file`);
   }
   output.err(`Configured ${local.name}: wrote ${all.map(({ name }) => name).join(", ")} to ${dir}.\n`);
-  const context = { endpoints: members.map(clientUrlOf).join(), "cluster-secret-file": join(dir, carriedFiles["cluster-secret-file"]) };
+  const context = {
+    endpoints: members.map(clientUrlOf).join(),
+    "cluster-secret-file": join(dir, carriedFiles["cluster-secret-file"]),
+  };
   const note = await addContext(String(settings["initial-cluster-token"]), context).catch(
-    (error) => `Cannot add a context (${messageOf(error)}). Run "etclite ctl" with --endpoints and --cluster-secret-file.`,
+    (error) =>
+      `Cannot add a context (${messageOf(error)}). Run "etclite ctl" with --endpoints and --cluster-secret-file.`,
   );
-  const start = isService ? `systemctl start ${members.length > 1 ? "--no-block " : ""}etclite` : `etclite --config-file ${configFile}`;
+  const start = isService
+    ? `systemctl start ${members.length > 1 ? "--no-block " : ""}etclite`
+    : `etclite --config-file ${configFile}`;
   output.err(`${note}\nStart the member with: ${start}\n`);
 }
 
@@ -83,7 +107,11 @@ const clientUrlOf = ({ host, peerPort }: Member): string => `https://${host}:${p
 /** A member listens on all interfaces, because its address may be assigned after it has started, or be translated. */
 function urlsOf(member: Member): Record<string, string> {
   const { host, peerPort } = member;
-  const listen = /^(localhost|127\.[\d.]+|\[::1\])$/.test(host) ? host : host.includes(":") ? "[::]" : "0.0.0.0";
+  const listen = /^(localhost|127\.[\d.]+|\[::1\])$/.test(host)
+    ? host
+    : host.includes(":")
+      ? "[::]"
+      : "0.0.0.0";
   return {
     "listen-client-urls": clientUrlOf({ ...member, host: listen }),
     "listen-peer-urls": `https://${listen}:${peerPort}`,
@@ -103,8 +131,12 @@ async function localMember(members: readonly Member[], name: string): Promise<Me
   const verdicts = await Promise.all(members.map(isLocal));
   const [local, ...others] = members.filter((_, at) => verdicts[at]);
   if (local && others.length === 0) return local;
-  const problem = name ? `there is no member ${name}` : `${local ? "more than one" : "no"} member has an address of this host`;
-  throw new Error(`${problem}: set --name to one of ${members.map((one) => `${one.name} (${one.host})`).join(", ")}`);
+  const problem = name
+    ? `there is no member ${name}`
+    : `${local ? "more than one" : "no"} member has an address of this host`;
+  throw new Error(
+    `${problem}: set --name to one of ${members.map((one) => `${one.name} (${one.host})`).join(", ")}`,
+  );
 }
 
 async function requireNoData(dataDir: string): Promise<void> {
@@ -125,12 +157,21 @@ function serviceUserId(): number | undefined {
  * Durably creates all files or none. One that already has the right contents is accepted, so that a command can be repeated.
  * @throws Error that ends with `remedy` if a file exists with other contents; otherwise the system error.
  */
-export async function createFiles(dir: string, files: readonly NewFile[], remedy: string, ownerId?: number): Promise<void> {
+export async function createFiles(
+  dir: string,
+  files: readonly NewFile[],
+  remedy: string,
+  ownerId?: number,
+): Promise<void> {
   const existing = files.filter(({ name }) => existsSync(join(dir, name)));
   const others: string[] = [];
-  for (const { name, text } of existing) if ((await readFile(join(dir, name), "utf8")) !== text) others.push(join(dir, name));
-  if (others.length > 0) throw new Error(`refusing to overwrite ${others.join(", ")}: move aside what is no longer in use, or ${remedy}`);
-  await mkdir(dir, { recursive: true });
+  for (const { name, text } of existing)
+    if ((await readFile(join(dir, name), "utf8")) !== text) others.push(join(dir, name));
+  if (others.length > 0)
+    throw new Error(
+      `refusing to overwrite ${others.join(", ")}: move aside what is no longer in use, or ${remedy}`,
+    );
+  await nodeDisk.makeDir(dir);
   const created: string[] = [];
   try {
     for (const { name, text, isPublic } of files.filter((file) => !existing.includes(file))) {

@@ -88,6 +88,7 @@ export const Explore = {
     TimesOf: ["unary", "TimesOfRequest", "TimesOfResponse"],
     AuditLines: ["unary", "AuditLinesRequest", "AuditLinesResponse"],
     ClusterState: ["unary", "ClusterStateRequest", "ClusterStateResponse"],
+    CheckCluster: ["unary", "CheckClusterRequest", "ClusterStateResponse"],
     FindKeys: ["unary", "FindKeysRequest", "FindKeysResponse"],
     BackupState: ["unary", "BackupStateRequest", "BackupStateResponse"],
     ListRecoveryPoints: ["unary", "ListRecoveryPointsRequest", "ListRecoveryPointsResponse"],

@@ -9,7 +9,7 @@ export const securityOptions = {
   clusterSecretFile: text("cluster-secret-file", {
     default: "",
     isExtension: true,
-    help: "File with the secret from which every member derives its TLS certificates and the key of auth tokens (see `etclite init`). Implies --enable-authorization.",
+    help: "File with the secret from which members derive their certificates and token key (see `etclite init`). Enables authentication.",
   }),
   certFile: text("cert-file", {
     default: "",

@@ -1,15 +1,13 @@
-/** The cluster overview, which is the console's start page. */
-import { parseReason } from "../../codec/errors/reasons.ts";
 import type { AlarmMember as Alarm } from "../../codec/gen/plain.ts";
 import { AlarmType } from "../../codec/gen/services.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import {
   type ClusterState,
   cluster,
+  hasProblem,
   isDiskFull,
   isHealthy,
   type MemberState,
-  problemsOf,
   sharedLogOf,
   witnessSample,
 } from "../cluster.ts";
@@ -36,8 +34,8 @@ export const clusterView: ViewFactory = () => {
       return;
     }
     const focused = list.querySelector(":focus")?.ariaLabel;
-    const members = state.members.toSorted((a, b) =>
-      nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }),
+    const members = state.members.toSorted(
+      (a, b) => severityOf(b) - severityOf(a) || nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }),
     );
     replace(
       summary,
@@ -60,7 +58,7 @@ export const clusterView: ViewFactory = () => {
   draw();
   void poll();
   return {
-    element: h("div", { class: "page" }, summary, alarms, clusterActions(results), results, list),
+    element: h("div", { class: "page" }, summary, alarms, list, clusterActions(results), results),
     show() {},
     leave() {
       cluster.pollsPeers = false;
@@ -71,7 +69,11 @@ export const clusterView: ViewFactory = () => {
 
 const nameOf = ({ member }: MemberState): string => member.name;
 
-function headline({ members, leader, alarms }: ClusterState): HTMLElement[] {
+/** Failed members are first, so that a phone shows them without scrolling past the others. */
+const severityOf = ({ problems: [worst] }: MemberState): number =>
+  worst ? 1 + Number(worst.is_critical) : 0;
+
+function headline({ members, leader, alarms, risk }: ClusterState): HTMLElement[] {
   const known = members.map(isHealthy);
   const all = members.length;
   const head = (kind: string, text: string) => h("h1", { class: `headline ${kind}` }, text);
@@ -82,51 +84,20 @@ function headline({ members, leader, alarms }: ClusterState): HTMLElement[] {
   const healthy = known.filter((health) => health === true).length;
   const text = `${healthy} of ${all} members healthy`;
   if (alarms.length > 0) return [head("bad", text)];
-  if (healthy < all) return [head("degraded", text), h("p", {}, spareText(members))];
-  const risk = witnessRisk(members);
-  if (risk !== undefined) return [head("degraded", text), h("p", {}, risk)];
+  if (healthy < all || risk !== "") return [head("degraded", text), h("p", {}, risk)];
   return [head("good", all === 1 ? "1 member, healthy" : text)];
 }
 
 const votersOf = (members: readonly MemberState[]) => members.filter(({ member }) => !member.isLearner);
 const quorumOf = (voters: readonly MemberState[]): number => Math.floor(voters.length / 2) + 1;
 
-/** Describes whether the cluster can tolerate another failure. */
-function spareText(members: readonly MemberState[]): string {
-  if (cluster.sharedLog)
-    return "One member is enough to serve all requests. A member that does not respond for five minutes is removed.";
-  const voters = votersOf(members);
-  const risk = witnessRisk(members);
-  if (risk !== undefined) return risk;
-  const spare = voters.filter(({ status }) => status !== undefined).length - quorumOf(voters);
-  return spare > 0
-    ? "The remaining members are serving all requests."
-    : "The remaining members are serving all requests. One more failure would lose quorum and stop writes.";
-}
-
-const namesWith = (
-  members: readonly MemberState[],
-  ...[name, value]: [Parameters<typeof witnessSample>[1], number]
-): string =>
-  members
-    .filter((member) => witnessSample(member, name)?.value === value)
+function witnessFacts(members: readonly MemberState[]): Fact[] {
+  const [sample] = members.flatMap((member) => witnessSample(member) ?? []);
+  if (sample === undefined) return [];
+  const cutOff = members
+    .filter((member) => witnessSample(member)?.value === 0)
     .map(nameOf)
     .join(" and ");
-
-/** Explains why a pair with a witness would not survive a failure now. */
-function witnessRisk(members: readonly MemberState[]): string | undefined {
-  const [solo, unable] = [namesWith(members, "solo", 1), namesWith(members, "can_take_over", 0)];
-  if (solo)
-    return `${solo} is serving all requests alone, with the witness's vote. New writes may have only one copy.`;
-  return unable
-    ? `${unable} could not take over if the other member failed. "etclite ctl witness status" shows why.`
-    : undefined;
-}
-
-function witnessFacts(members: readonly MemberState[]): Fact[] {
-  const [sample] = members.flatMap((member) => witnessSample(member, "reachable") ?? []);
-  if (sample === undefined) return [];
-  const cutOff = namesWith(members, "reachable", 0);
   return [
     {
       name: "Witness",
@@ -186,7 +157,9 @@ function clusterFacts({ members, leader, alarms }: ClusterState): Fact[] {
     ...sharedLogFacts(),
     ...witnessFacts(members),
     { name: versions.length > 1 ? "Versions" : "Version", text: versions.join(", ") || "–" },
-    ...(fullest ? [quotaFact(...fullest)] : []),
+    ...(fullest
+      ? [{ ...quotaFact(...fullest), isBad: hasProblem(members, "quota-near", "quota-exceeded") }]
+      : []),
     {
       name: "Alarms",
       text: [...new Set(alarms.map(alarmName))].join(", ") || "none",
@@ -203,9 +176,6 @@ function sharedLogFacts(): Fact[] {
   ];
 }
 
-/** Database sizes at or above this fraction of the quota are flagged. */
-const nearlyFull = 0.8;
-
 function quotaFact(size: number, quota: number): Fact {
   if (quota <= 0) return { name: "Data", text: humanBytes(size) };
   const part = size / quota;
@@ -214,7 +184,6 @@ function quotaFact(size: number, quota: number): Fact {
     name: "Data",
     text: humanBytes(size),
     more: `${percent} of the ${humanBytes(quota)} quota`,
-    isBad: part >= nearlyFull,
   };
 }
 
@@ -283,7 +252,6 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
   const { member, status } = state;
   const health = isHealthy(state);
   const role = member.ID === leader ? "leader" : member.isLearner ? "learner" : "follower";
-  const problems = problemsOf(state).filter((text) => !isLeaderless(text));
   return h(
     "article",
     { class: health === false ? "card unhealthy" : "card" },
@@ -296,22 +264,33 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
       (member.clientURLs.length > 0 ? member.clientURLs : member.peerURLs).join(" "),
     ),
     member.ID === header?.member_id && h("p", { class: "dim" }, "This member serves the console."),
-    problems.map((text) => h("p", { class: "problem" }, text)),
+    state.problems.map(({ text, age_ms, remedy }) =>
+      h(
+        "div",
+        {},
+        h("p", { class: "problem" }, text),
+        h(
+          "p",
+          { class: "dim" },
+          age_ms >= 1000n && `For ${humanSeconds(Number(age_ms) / 1000)}. `,
+          `Remedy: ${remedy}.`,
+        ),
+      ),
+    ),
     status && memberFacts(state, members),
     memberActions(state, all),
   );
 }
 
-const isLeaderless = (problem: string): boolean => parseReason(problem) === "noLeader";
-
 /** Shows the member's role only if it responds and has a leader. */
-function tagOf({ status, problem }: MemberState, role: string): HTMLElement {
+function tagOf(state: MemberState, role: string): HTMLElement {
+  const { status, problem } = state;
   if (status === undefined) {
     return problem === ""
       ? h("span", { class: "tag" }, "querying…")
       : h("span", { class: "tag delete" }, "no response");
   }
-  const lacksLeader = status.errors.some(isLeaderless);
+  const lacksLeader = hasProblem([state], "no-leader");
   return h("span", { class: `tag ${lacksLeader ? "delete" : role}` }, lacksLeader ? "no leader" : role);
 }
 

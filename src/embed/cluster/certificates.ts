@@ -1,5 +1,5 @@
 /** Generates a CA, a server certificate and a client certificate for a local cluster. The CA's key is never stored. */
-import { randomBytes, webcrypto, X509Certificate } from "node:crypto";
+import { randomBytes, X509Certificate } from "node:crypto";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { resolve } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
@@ -32,7 +32,10 @@ export async function generateCertificates(dir: string): Promise<GeneratedFiles>
   // The CA's file is written last, so that it exists only if the set is complete.
   await rm(files.caFile, { force: true });
   const validity = { fromMs: Date.now() - dayMs, untilMs: Date.now() + validityMs };
-  const issuer = { keys: await generateKeys(), name: { CN: `etclite development CA ${randomBytes(4).toString("hex")}` } };
+  const issuer = {
+    keys: await generateKeys(),
+    name: { CN: `etclite development CA ${randomBytes(4).toString("hex")}` },
+  };
   for (const [{ certFile, keyFile }, user, usage, hosts] of [
     [files.server, "localhost", "serverAuth", ["localhost", "127.0.0.1"]],
     [files.client, "root", "clientAuth", []],

@@ -8,7 +8,6 @@ import * as methods from "./methods.ts";
 const leftOut = [
   "hash",
   "listLevel",
-  "clusterState",
   "findKeys",
   "listRecoveryPoints",
   "defragmentMember",

@@ -187,7 +187,8 @@ export class JwtTokens implements TokenProvider {
       // jose throws this only after the signature has been verified.
       if (error instanceof joseErrors.JWTExpired) return error.payload;
       const [verify, ...others] = keys.others ?? [];
-      if (verify && error instanceof joseErrors.JWSSignatureVerificationFailed) return this.#claims(token, { ...keys, verify, others });
+      if (verify && error instanceof joseErrors.JWSSignatureVerificationFailed)
+        return this.#claims(token, { ...keys, verify, others });
       throw error;
     }
   }

@@ -142,6 +142,10 @@ class QuotaMonitor implements AutoCompactor {
   #warn(isNear: boolean, used: number): void {
     const { clock, quotaBytes, compacts, logger } = this.#options;
     const nowMs = clock.monotonicMs();
+    const text = isNear
+      ? `its database uses ${humanBytes(used)} of the quota of ${humanBytes(quotaBytes)}`
+      : undefined;
+    logger.problems?.set({ kind: "quota-near", text });
     if (isNear && (this.#warnedMs === undefined || nowMs - this.#warnedMs >= dayMs)) {
       this.#warnedMs = nowMs;
       logger.warn("database is near its quota; writes will be rejected at the quota", {

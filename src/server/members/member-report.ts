@@ -2,6 +2,7 @@
  * A member's status report, for clients (Maintenance.Status) and for peers that collect the cluster's status.
  */
 import type { MessageInit } from "../../codec/messages.ts";
+import type { Problem } from "../../lib/problems.ts";
 
 export type StatusFields = MessageInit<"StatusResponse">;
 
@@ -12,6 +13,7 @@ export interface MemberReport {
   readonly status?: StatusFields;
   /** A problem that the status does not show; empty if there is none. */
   readonly problem: string;
+  readonly problems?: Problem[];
   /** Selected metrics, in the Prometheus text format. */
   readonly metrics?: string;
   /** Missing or empty for an etcd member. */

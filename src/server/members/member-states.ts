@@ -5,8 +5,9 @@
 
 import { messageOf } from "../../lib/caught.ts";
 import type { MemberId } from "../../lib/ids.ts";
+import { type Problem, problemOf } from "../../lib/problems.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
-import type { Member } from "../../state/membership/member.ts";
+import { formatId, type Member } from "../../state/membership/member.ts";
 import type { AuditLog } from "../audit/audit-log.ts";
 import { currentLines } from "../audit/timelines.ts";
 import type { PeerQueries } from "../peers.ts";
@@ -22,6 +23,47 @@ export interface MemberStatesOptions {
   readonly peers: Pick<PeerQueries, "report" | "auditLines">;
   readonly audit?: Pick<AuditLog, "linesAt"> | undefined;
   readonly own: () => MemberReport;
+}
+
+/** Completes the lists of members that cannot report their own, and replaces member IDs with names. */
+export function withAllProblems(states: readonly MemberState[]): (MemberState & { problems: Problem[] })[] {
+  const names = new Map(states.map(({ member }) => [formatId(member.id), member.name]));
+  const named = (text: string) => text.replace(/member (\w+)/g, (all, id) => names.get(id) || all);
+  return states.map(({ problems = [], ...state }) => {
+    const { status, problem: text } = state;
+    const all =
+      problems.length === 0 && text
+        ? [problemOf({ kind: status ? "replication" : "no-response", text })]
+        : problems;
+    return { ...state, problems: all.map((problem) => ({ ...problem, text: named(problem.text) })) };
+  });
+}
+
+/** The reports are not simultaneous, so a smaller difference proves nothing. */
+const lagEntriesMax = 5_000n;
+
+/** Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to keep. */
+export function riskOf(
+  states: ReturnType<typeof withAllProblems>,
+  quorum: "majority" | "witness" | "shared log",
+): string {
+  if (states.length === 1) return "";
+  const voters = states.filter(({ member }) => !member.isLearner);
+  const isBehind = ({ status }: MemberState) =>
+    status?.header !== undefined &&
+    states.some((other) => (other.status?.raftIndex ?? 0n) - (status.raftIndex ?? 0n) > lagEntriesMax);
+  const impaired = voters.filter(
+    (state) =>
+      isBehind(state) ||
+      state.problems.some(({ kind, isCritical }) => isCritical || kind === "peer" || kind === "witness"),
+  );
+  const [behind] = impaired.filter(isBehind);
+  if (behind)
+    return `${behind.member.name} is still catching up, so stopping another member may stop writes.`;
+  if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
+  if (impaired.length > 0) return "One more failure or a restart may stop writes.";
+  if (voters.length >= (quorum === "majority" ? 3 : 2)) return "";
+  return "The cluster needs each of its voters: it tolerates a failure only with three, or with two and a witness.";
 }
 
 export class MemberStates {

@@ -287,6 +287,18 @@ export class DiskSpaceMonitor {
     return true;
   }
 
+  /** Describes the disks that had little space at the last measurement. */
+  get lowSpace(): string | undefined {
+    const low = this.#disks.filter(({ space }) => space && isLow(space));
+    return (
+      low
+        .map(
+          ({ disk, space }) => `the disk of ${disk.dir} has only ${humanBytes(space!.availableBytes)} free`,
+        )
+        .join("; ") || undefined
+    );
+  }
+
   /** Measures the free space now. Never rejects. */
   async measure(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();

@@ -39,12 +39,16 @@ export async function readSecrets(path: string): Promise<Uint8Array[]> {
     throw invalid(`cannot be read (${code}): ${remedy}`);
   });
   if (process.platform !== "win32" && (mode & 0o006) !== 0)
-    throw invalid(`is accessible to all users: run \`chmod 600 ${path}\`, and rotate it if they may have read it`);
+    throw invalid(
+      `is accessible to all users: run \`chmod 600 ${path}\`, and rotate it if they may have read it`,
+    );
   const secrets = text.split("\n").flatMap((line, at) => {
     if (/^\s*(#|$)/.test(line)) return [];
     const secret = decodeChecked(secretPrefix, line.trim());
     if (secret?.length === secretBytes) return [secret];
-    throw invalid(`is truncated or altered in line ${at + 1}, or \`etclite utl secret\` did not generate it: ${copy}`);
+    throw invalid(
+      `is truncated or altered in line ${at + 1}, or \`etclite utl secret\` did not generate it: ${copy}`,
+    );
   });
   if (secrets.length === 0) throw invalid(`is empty: ${copy}`);
   return secrets;
@@ -59,17 +63,29 @@ export const tokenKeyOf = (secret: Uint8Array): Uint8Array => derive(secret, "to
 
 async function authorityOf(secret: Uint8Array, side: TlsSettings["side"]): Promise<Subject> {
   // FIPS 186-5, A.2.1: the extra bits make the bias of the remainder negligible.
-  const scalar = (BigInt(`0x${derive(secret, `${side} CA key`, 48).toString("hex")}`) % (groupOrder - 1n)) + 1n;
+  const scalar =
+    (BigInt(`0x${derive(secret, `${side} CA key`, 48).toString("hex")}`) % (groupOrder - 1n)) + 1n;
   const d = Buffer.from(scalar.toString(16).padStart(64, "0"), "hex");
   const curve = createECDH("prime256v1");
   curve.setPrivateKey(d);
   const point = curve.getPublicKey();
-  const jwk = { kty: "EC", crv: "P-256", x: point.toString("base64url", 1, 33), y: point.toString("base64url", 33) };
+  const jwk = {
+    kty: "EC",
+    crv: "P-256",
+    x: point.toString("base64url", 1, 33),
+    y: point.toString("base64url", 33),
+  };
   return {
     name: { CN: `etclite ${side} CA ${derive(secret, "ID", 6).toString("hex")}` },
     keys: {
       publicKey: await webcrypto.subtle.importKey("jwk", jwk, algorithm, true, ["verify"]),
-      privateKey: await webcrypto.subtle.importKey("jwk", { ...jwk, d: d.toString("base64url") }, algorithm, true, ["sign"]),
+      privateKey: await webcrypto.subtle.importKey(
+        "jwk",
+        { ...jwk, d: d.toString("base64url") },
+        algorithm,
+        true,
+        ["sign"],
+      ),
     },
   };
 }
@@ -87,7 +103,8 @@ export async function issueFromSecret(
 ): Promise<IssuedPems> {
   const authorities = await Promise.all((await readSecrets(path)).map((secret) => authorityOf(secret, side)));
   const issuer = authorities[signer - 1];
-  if (issuer === undefined) throw new Error(`${path} has no secret number ${signer}: it has ${authorities.length}`);
+  if (issuer === undefined)
+    throw new Error(`${path} has no secret number ${signer}: it has ${authorities.length}`);
   const ca: string[] = [];
   for (const authority of authorities) ca.push((await issue(authority)).cert);
   return { ...(await issue({ ...request, issuer })), ca };

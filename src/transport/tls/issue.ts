@@ -61,7 +61,9 @@ export async function issue(request: CertificateRequest): Promise<{ cert: string
       // As in etcd, a self-signed server certificate is marked as a CA.
       new x509.BasicConstraintsExtension(request.issuer === undefined, usages ? undefined : 0, true),
       new x509.KeyUsagesExtension(usages ? digitalSignature : keyCertSign, true),
-      ...(usages ? [new x509.ExtendedKeyUsageExtension(usages.map((use) => x509.ExtendedKeyUsage[use]))] : []),
+      ...(usages
+        ? [new x509.ExtendedKeyUsageExtension(usages.map((use) => x509.ExtendedKeyUsage[use]))]
+        : []),
       ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
       // Python's default verification requires the key identifiers.
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
@@ -69,5 +71,8 @@ export async function issue(request: CertificateRequest): Promise<{ cert: string
     ],
   });
   const pkcs8 = await webcrypto.subtle.exportKey("pkcs8", keys.privateKey);
-  return { cert: `${certificate.toString("pem")}\n`, key: `${x509.PemConverter.encode(pkcs8, "PRIVATE KEY")}\n` };
+  return {
+    cert: `${certificate.toString("pem")}\n`,
+    key: `${x509.PemConverter.encode(pkcs8, "PRIVATE KEY")}\n`,
+  };
 }

@@ -39,7 +39,7 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
     );
   }
   const issued = await settings.issue?.();
-  const serverPair = issued ?? await readPair(certFile, keyFile);
+  const serverPair = issued ?? (await readPair(certFile, keyFile));
   const clientPair = clientCertFile === "" ? serverPair : await readPair(clientCertFile, clientKeyFile);
   const ca = issued?.ca ?? (trustedCaFile === "" ? undefined : await readCaBundle(trustedCaFile));
   const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));

@@ -1,7 +1,6 @@
 /** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while they are valid. */
-import { randomBytes, webcrypto, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
-import { isIP } from "node:net";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
@@ -48,7 +47,13 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
     logger.warn("automatically generate certificates", {
       "certificate-validity-bound-not-after": until.toISOString(),
     });
-    const { cert, key } = await issue({ name: { O: "etcd" }, usages: ["serverAuth"], hosts, fromMs, untilMs: until.getTime() });
+    const { cert, key } = await issue({
+      name: { O: "etcd" },
+      usages: ["serverAuth"],
+      hosts,
+      fromMs,
+      untilMs: until.getTime(),
+    });
     // Write both files first, so that a full disk leaves the previous pair in place.
     await writeSynced(`${keyFile}.new`, key, 0o600);
     await writeSynced(`${certFile}.new`, cert, 0o644);

@@ -120,6 +120,7 @@ export class TlsIdentity implements TlsGate {
   async #reloadIfChanged(): Promise<void> {
     const fingerprint = await fingerprintOf(this.#files);
     if (fingerprint === this.#fingerprint) return;
+    let text: string | undefined;
     try {
       const material = await loadMaterial(this.settings);
       this.#material = material;
@@ -128,7 +129,9 @@ export class TlsIdentity implements TlsGate {
     } catch (cause) {
       const fields = { ...this.#fileFields(), error: (cause as Error).message };
       this.#logger.warn("failed to reload TLS files; keeping the previous ones", fields);
+      text = `cannot reload its ${this.settings.side} certificates, and would not start again: ${fields.error}`;
     }
+    this.#logger.problems?.set({ kind: "certificate", subject: this.settings.side, text });
     this.#fingerprint = fingerprint;
   }
 
@@ -152,7 +155,8 @@ export class TlsIdentity implements TlsGate {
     try {
       // A resumed session must not bypass the certificate checks.
       const certificate = peerCertificate(socket);
-      if (certificate === undefined) return this.settings.isCertificateOptional ? undefined : "tls: client didn't provide a certificate";
+      if (certificate === undefined)
+        return this.settings.isCertificateOptional ? undefined : "tls: client didn't provide a certificate";
       const { server, revoked } = this.#material;
       const rejection =
         peerCertificateError(socket, server.ca, "clientAuth") ??

@@ -40,7 +40,8 @@ export function peerCertificateError(
 /** cluster-secret.ts gives its CAs these names. */
 function otherSecretHint(socket: TLSSocket, ca: NonNullable<CaOption>): string {
   const [, id] = /^CN=etclite (?:peer|client) CA (\w{12})$/.exec(peerCertificate(socket)?.issuer ?? "") ?? [];
-  if (id === undefined || certificatesIn([ca].flat().join("\n")).some(({ subject }) => subject.endsWith(id))) return "";
+  if (id === undefined || certificatesIn([ca].flat().join("\n")).some(({ subject }) => subject.endsWith(id)))
+    return "";
   return ` (it comes from another cluster secret, with the ID ${id}: give all members the same cluster-secret-file, and clients files from \`etclite utl cert\`)`;
 }
 

@@ -17,7 +17,12 @@ export async function checkWitness(suite: ConsoleSuite): Promise<void> {
       await page.getByText(pair.witness.key).waitFor();
       await screenshots(suite, page, "witness");
       await leader.kill();
-      await page.getByText(`${follower.name} is serving all requests alone`).waitFor();
+      await page
+        .locator("article", {
+          has: page.getByRole("heading", { name: follower.name }),
+          hasText: "leads alone",
+        })
+        .waitFor();
       await screenshots(suite, page, "witness-solo");
       await pair.cluster.startMember(leader);
       await pair.untilRedundant();
@@ -25,7 +30,7 @@ export async function checkWitness(suite: ConsoleSuite): Promise<void> {
       await hub.close();
       await pair.ctl(follower, "witness", "status");
       await page.getByText("unreachable from n1 and n2").waitFor();
-      await page.getByText("n1 and n2 could not take over").waitFor();
+      await page.getByText("could not take over").nth(1).waitFor();
       await screenshots(suite, page, "witness-unreachable");
       assert.deepEqual(problems, []);
     } finally {

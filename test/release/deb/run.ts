@@ -49,11 +49,14 @@ await report.check("installs on a fresh Debian system", async () => {
   assert.equal(await debian.must(["dpkg", "--verify", "etclite"]), "");
   assert.match(await debian.must(["etclite", "--version"]), /^etclite Version: /m);
 });
-await report.check("has no configuration that `init` would have to overwrite, and lists the checksum of its binary", async () => {
-  const info = (name: string) => debian.must(["dpkg-deb", "--info", "/etclite.deb", name]);
-  assert.equal(await debian.must(["ls", "/etc/etclite"]), "");
-  assert.match(await info("md5sums"), /^[0-9a-f]{32} {2}(\.\/)?usr\/bin\/etclite$/m);
-});
+await report.check(
+  "has no configuration that `init` would have to overwrite, and lists the checksum of its binary",
+  async () => {
+    const info = (name: string) => debian.must(["dpkg-deb", "--info", "/etclite.deb", name]);
+    assert.equal(await debian.must(["ls", "/etc/etclite"]), "");
+    assert.match(await info("md5sums"), /^[0-9a-f]{32} {2}(\.\/)?usr\/bin\/etclite$/m);
+  },
+);
 await report.check("the service is enabled at boot", () => {
   const wants = "etc/systemd/system/multi-user.target.wants/etclite.service";
   assert.ok(lstatSync(inside(wants)).isSymbolicLink());
@@ -62,7 +65,10 @@ await report.check("the service runs as a dedicated user", async () => {
   // The default ports may be in use on this host.
   const peer = `http://localhost:${peerPort}`;
   const ports = `listen-peer-urls: ${peer}\ninitial-advertise-peer-urls: ${peer}\n`;
-  writeFileSync(settings, readFileSync(inside("usr/share/etclite/etclite.yml"), "utf8").replaceAll("2379", `${clientPort}`) + ports);
+  writeFileSync(
+    settings,
+    readFileSync(inside("usr/share/etclite/etclite.yml"), "utf8").replaceAll("2379", `${clientPort}`) + ports,
+  );
   await whileServing(async () => {
     await debian.must(["etcdctl", endpoint, "put", "a", "1"]);
   });

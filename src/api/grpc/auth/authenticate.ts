@@ -35,8 +35,7 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
     for (let attempt = 0; attempt < attemptsMax && !call.cancelled; attempt++) {
       const hash = hashOf(server, call, name);
       if (hash !== verifiedHash) {
-        if (!(await auth.hasher.matches(password, hash, jobContext)))
-          deny(server, call, name, errors.authFailed());
+        await checkPassword(server, call, name, password, jobContext);
         verifiedHash = hash;
         // The password may have changed while the check was queued.
         if (hashOf(server, call, name) !== hash) continue;
@@ -55,6 +54,18 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
     }
     throw errors.authOldRevision();
   });
+}
+
+/** Uses this member's current state. @throws EtcdError `authFailed`, or as `hashOf` does. */
+export async function checkPassword(
+  server: RpcServer,
+  call: GrpcCall,
+  name: string,
+  password: string,
+  jobContext = passwordJobContext(call),
+): Promise<void> {
+  if (!(await server.auth.hasher.matches(password, hashOf(server, call, name), jobContext)))
+    deny(server, call, name, errors.authFailed());
 }
 
 /**

@@ -99,7 +99,9 @@ class GatewayExchange {
     // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
     // send a token.
     this.#peer =
-      peer.certificateCommonName === undefined || options.hasClusterSecret ? peer : { ...peer, certificateCommonName: undefined };
+      peer.certificateCommonName === undefined || options.hasClusterSecret
+        ? peer
+        : { ...peer, certificateCommonName: undefined };
   }
 
   respond(): HttpResponse | Promise<HttpResponse> {

@@ -28,9 +28,12 @@ export async function fetchReport(member: Member, options: RequestOptions): Prom
       const { server: version } = await fetchVersions(member, { ...options, timeoutMs });
       return { status: { version }, problem: "" };
     }
-    const { status, problem, metrics, etcliteVersion } = fromBinary("MemberState", bodyOf(response));
+    const { status, problem, problems, metrics, etcliteVersion } = fromBinary(
+      "MemberState",
+      bodyOf(response),
+    );
     if (status === undefined || (member.id !== noMember && status.header?.memberId !== member.id))
       throw new Error(`a different member responded at ${url}`);
-    return { status, problem, metrics, etcliteVersion };
+    return { status, problem, problems, metrics, etcliteVersion };
   });
 }

@@ -3,6 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { Client, type ClientOptions } from "../../../client/client.ts";
 import { type Endpoint, isDowngrade } from "../../../client/endpoint.ts";
 import { memberList } from "../../../client/methods/cluster.ts";
+import { clusterState } from "../../../client/methods/explore.ts";
 import { status } from "../../../client/methods/maintenance.ts";
 import type { Member } from "../../../codec/gen/plain.ts";
 import type { CtlCall } from "../call.ts";
@@ -163,12 +164,14 @@ class WatchedMember {
     const base = { atMs: performance.now(), endpoint: this.#endpoint };
     try {
       const response = await this.#client.unary(status, {}, { timeoutMs, signal });
-      return {
-        ...base,
-        status: response,
-        problem: response.errors.join(", "),
-        tookMs: performance.now() - base.atMs,
-      };
+      const tookMs = performance.now() - base.atMs;
+      // etcd has no list of problems.
+      const state = await this.#client
+        .unary(clusterState, { alone: true }, { timeoutMs, signal })
+        .catch(() => undefined);
+      const texts =
+        state?.members.flatMap(({ problems }) => problems.map(({ text }) => text)) ?? response.errors;
+      return { ...base, status: response, problem: texts.join("; "), tookMs };
     } catch (error) {
       const failure = this.#failure;
       const problem = failure

@@ -1,9 +1,9 @@
 /** `user add`, `delete`, `get`, `list`, `passwd`, `grant-role` and `revoke-role`. */
 import * as methods from "../../../client/methods/auth.ts";
+import { prefixEnd } from "../../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { bytesOf, textOf } from "../words.ts";
-import { prefixEnd } from "../../../lib/bytes.ts";
 import { permissions } from "./role.ts";
 
 function onlyName({ args }: CtlCall, command: string): string {
@@ -51,10 +51,10 @@ export async function add(call: CtlCall): Promise<undefined> {
   if (key.length === 0) return;
   // An existing role could have other permissions and other users, so it is an error.
   await orExit(client.unary(methods.roleAdd, { name }));
-  const perm = { permType: permissions["READWRITE"]!, key, rangeEnd: prefixEnd(key) };
+  const perm = { permType: permissions["READWRITE"]!, key, range_end: prefixEnd(key) };
   await orExit(client.unary(methods.roleGrantPermission, { name, perm }));
   const granted = await orExit(client.unary(methods.userGrantRole, { user: name, role: name }));
-  await call.display("userGrantRole", { user: name, role: name, response: granted });
+  await call.display("userGrant", { user: name, role: name, response: granted });
 }
 
 export async function remove(call: CtlCall): Promise<undefined> {

@@ -87,7 +87,13 @@ function user(run: Runner): Command {
           bool("interactive", "Read password from stdin instead of interactive terminal", true),
           text("new-user-password", "Supply password from the command line flag"),
           bool("no-password", "Create a user without password (CN based auth only)"),
-          { ...text("grant", "Also create a role with the user's name that may read and write this key prefix"), isHidden: true },
+          {
+            ...text(
+              "grant",
+              "Also create a role with the user's name that may read and write this key prefix",
+            ),
+            isHidden: true,
+          },
         ],
         run: run(async () => (await load()).add),
       },

@@ -85,6 +85,7 @@ export function extensionCommands(run: Runner): readonly Command[] {
       ],
       run: run(async () => (await import("../commands/ls.ts")).ls),
     },
+    statusCommand(run),
     {
       use: "top",
       short: "Shows a live view of member status and activity",
@@ -98,3 +99,18 @@ export function extensionCommands(run: Runner): readonly Command[] {
     witnessCommand(run),
   ];
 }
+
+const statusCommand = (run: Runner): Command => ({
+  use: "status",
+  short: "Lists every member's problems; succeeds if there are none and any one member may stop",
+  group,
+  flags: [
+    {
+      name: "wait",
+      kind: "duration",
+      default: 0,
+      usage: "repeat the check for this long until it succeeds",
+    },
+  ],
+  run: run(async () => (await import("../commands/status.ts")).status),
+});

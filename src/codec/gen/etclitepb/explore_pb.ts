@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file etclitepb/explore.proto.
  */
 export const file_etclitepb_explore: GenFile = /*@__PURE__*/
-  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwiJAoRUmV2aXNpb25BdFJlcXVlc3QSDwoHdGltZV9tcxgBIAEoAyKDAQoSUmV2aXNpb25BdFJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIQCghyZXZpc2lvbhgCIAEoAxIXCg9sYXRlc3RfcmV2aXNpb24YAyABKAMSFAoMaXNfdW5jZXJ0YWluGAQgASgIIjkKDlRpbWVzT2ZSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAxIUCgxzZXJpYWxpemFibGUYAiABKAgiRwoMUmV2aXNpb25UaW1lEhAKCHJldmlzaW9uGAEgASgDEg8KB3RpbWVfbXMYAiABKAMSFAoMaXNfdW5jZXJ0YWluGAMgASgIImcKD1RpbWVzT2ZSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoFdGltZXMYAiADKAsyFy5ldGNsaXRlcGIuUmV2aXNpb25UaW1lIiYKEUF1ZGl0TGluZXNSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAyIjChJBdWRpdExpbmVzUmVzcG9uc2USDQoFbGluZXMYASADKAkiJAoTQ2x1c3RlclN0YXRlUmVxdWVzdBINCgVhbG9uZRgBIAEoCCLfAQoUQ2x1c3RlclN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhQKDGF1dGhfZW5hYmxlZBgCIAEoCBIOCgZsZWFkZXIYAyABKAQSEQoJbGVhZGVyX21zGAQgASgDEicKB21lbWJlcnMYBSADKAsyFi5ldGNsaXRlcGIuTWVtYmVyU3RhdGUSKQoGYWxhcm1zGAYgAygLMhkuZXRjZHNlcnZlcnBiLkFsYXJtTWVtYmVyEgwKBHVzZXIYByABKAkinAEKC01lbWJlclN0YXRlEiQKBm1lbWJlchgBIAEoCzIULmV0Y2RzZXJ2ZXJwYi5NZW1iZXISLAoGc3RhdHVzGAIgASgLMhwuZXRjZHNlcnZlcnBiLlN0YXR1c1Jlc3BvbnNlEg8KB3Byb2JsZW0YAyABKAkSDwoHbWV0cmljcxgEIAEoCRIXCg9ldGNsaXRlX3ZlcnNpb24YBSABKAkiZAoPRmluZEtleXNSZXF1ZXN0EgwKBHBhcnQYASABKAwSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBINCgVsaW1pdBgEIAEoAxIUCgxzZXJpYWxpemFibGUYBSABKAgibwoQRmluZEtleXNSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISDAoEa2V5cxgCIAMoDBIMCgRuZXh0GAMgASgMEhEKCWxvb2tlZF9hdBgEIAEoAyIUChJCYWNrdXBTdGF0ZVJlcXVlc3QigwEKE0JhY2t1cFN0YXRlUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEhIKCmlzX3dyaXRpbmcYAiABKAgSEQoJbmV3ZXN0X21zGAMgASgDEhcKD3dhaXRpbmdfZW50cmllcxgEIAEoAyIbChlMaXN0UmVjb3ZlcnlQb2ludHNSZXF1ZXN0ImoKGkxpc3RSZWNvdmVyeVBvaW50c1Jlc3BvbnNlEg4KBnRhcmdldBgBIAEoCRIqCgd3aW5kb3dzGAIgAygLMhkuZXRjbGl0ZXBiLlJlY292ZXJ5V2luZG93EhAKCHByb2JsZW1zGAMgAygJIpUBCg5SZWNvdmVyeVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoCRIPCgdmcm9tX21zGAIgASgDEg0KBXRvX21zGAMgASgDEhUKDWZyb21fcmV2aXNpb24YBCABKAMSEwoLdG9fcmV2aXNpb24YBSABKAMSEQoJc25hcHNob3RzGAYgASgDEhIKCnNpemVfYnl0ZXMYByABKAMiKwoXRGVmcmFnbWVudE1lbWJlclJlcXVlc3QSEAoIbWVtYmVySUQYASABKAQiGgoYRGVmcmFnbWVudE1lbWJlclJlc3BvbnNlIi0KGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSEAoIdGFyZ2V0SUQYASABKAQiHAoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2UiFgoUV2l0bmVzc1N0YXR1c1JlcXVlc3QiQAoVV2l0bmVzc1N0YXR1c1Jlc3BvbnNlEicKB21lbWJlcnMYASADKAsyFi5ldGNsaXRlcGIuV2l0bmVzc1ZpZXcirQEKC1dpdG5lc3NWaWV3EhEKCW1lbWJlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCndpdG5lc3NfaWQYAyABKAkSEAoIbG9jYXRpb24YBCABKAkSEQoJcmVhY2hhYmxlGAUgASgIEg4KBnJlY29yZBgGIAEoCRIMCgRzb2xvGAcgASgIEhUKDWNhbl90YWtlX292ZXIYCCABKAgSDwoHcHJvYmxlbRgJIAEoCSIWChRSZW1vdmVXaXRuZXNzUmVxdWVzdCIXChVSZW1vdmVXaXRuZXNzUmVzcG9uc2Uy2AcKB0V4cGxvcmUSRgoJTGlzdExldmVsEhsuZXRjbGl0ZXBiLkxpc3RMZXZlbFJlcXVlc3QaHC5ldGNsaXRlcGIuTGlzdExldmVsUmVzcG9uc2USSQoKUmV2aXNpb25BdBIcLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVxdWVzdBodLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVzcG9uc2USQAoHVGltZXNPZhIZLmV0Y2xpdGVwYi5UaW1lc09mUmVxdWVzdBoaLmV0Y2xpdGVwYi5UaW1lc09mUmVzcG9uc2USSQoKQXVkaXRMaW5lcxIcLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVxdWVzdBodLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVzcG9uc2USTwoMQ2x1c3RlclN0YXRlEh4uZXRjbGl0ZXBiLkNsdXN0ZXJTdGF0ZVJlcXVlc3QaHy5ldGNsaXRlcGIuQ2x1c3RlclN0YXRlUmVzcG9uc2USQwoIRmluZEtleXMSGi5ldGNsaXRlcGIuRmluZEtleXNSZXF1ZXN0GhsuZXRjbGl0ZXBiLkZpbmRLZXlzUmVzcG9uc2USTAoLQmFja3VwU3RhdGUSHS5ldGNsaXRlcGIuQmFja3VwU3RhdGVSZXF1ZXN0Gh4uZXRjbGl0ZXBiLkJhY2t1cFN0YXRlUmVzcG9uc2USYQoSTGlzdFJlY292ZXJ5UG9pbnRzEiQuZXRjbGl0ZXBiLkxpc3RSZWNvdmVyeVBvaW50c1JlcXVlc3QaJS5ldGNsaXRlcGIuTGlzdFJlY292ZXJ5UG9pbnRzUmVzcG9uc2USWwoQRGVmcmFnbWVudE1lbWJlchIiLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVxdWVzdBojLmV0Y2xpdGVwYi5EZWZyYWdtZW50TWVtYmVyUmVzcG9uc2USYQoSVHJhbnNmZXJMZWFkZXJzaGlwEiQuZXRjbGl0ZXBiLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaJS5ldGNsaXRlcGIuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USUgoNV2l0bmVzc1N0YXR1cxIfLmV0Y2xpdGVwYi5XaXRuZXNzU3RhdHVzUmVxdWVzdBogLmV0Y2xpdGVwYi5XaXRuZXNzU3RhdHVzUmVzcG9uc2USUgoNUmVtb3ZlV2l0bmVzcxIfLmV0Y2xpdGVwYi5SZW1vdmVXaXRuZXNzUmVxdWVzdBogLmV0Y2xpdGVwYi5SZW1vdmVXaXRuZXNzUmVzcG9uc2ViBnByb3RvMw", [file_etcdserverpb_rpc]);
+  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwiJAoRUmV2aXNpb25BdFJlcXVlc3QSDwoHdGltZV9tcxgBIAEoAyKDAQoSUmV2aXNpb25BdFJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIQCghyZXZpc2lvbhgCIAEoAxIXCg9sYXRlc3RfcmV2aXNpb24YAyABKAMSFAoMaXNfdW5jZXJ0YWluGAQgASgIIjkKDlRpbWVzT2ZSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAxIUCgxzZXJpYWxpemFibGUYAiABKAgiRwoMUmV2aXNpb25UaW1lEhAKCHJldmlzaW9uGAEgASgDEg8KB3RpbWVfbXMYAiABKAMSFAoMaXNfdW5jZXJ0YWluGAMgASgIImcKD1RpbWVzT2ZSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoFdGltZXMYAiADKAsyFy5ldGNsaXRlcGIuUmV2aXNpb25UaW1lIiYKEUF1ZGl0TGluZXNSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAyIjChJBdWRpdExpbmVzUmVzcG9uc2USDQoFbGluZXMYASADKAkiJAoTQ2x1c3RlclN0YXRlUmVxdWVzdBINCgVhbG9uZRgBIAEoCCI1ChNDaGVja0NsdXN0ZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAki7QEKFENsdXN0ZXJTdGF0ZVJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIUCgxhdXRoX2VuYWJsZWQYAiABKAgSDgoGbGVhZGVyGAMgASgEEhEKCWxlYWRlcl9tcxgEIAEoAxInCgdtZW1iZXJzGAUgAygLMhYuZXRjbGl0ZXBiLk1lbWJlclN0YXRlEikKBmFsYXJtcxgGIAMoCzIZLmV0Y2RzZXJ2ZXJwYi5BbGFybU1lbWJlchIMCgR1c2VyGAcgASgJEgwKBHJpc2sYCCABKAkiwgEKC01lbWJlclN0YXRlEiQKBm1lbWJlchgBIAEoCzIULmV0Y2RzZXJ2ZXJwYi5NZW1iZXISLAoGc3RhdHVzGAIgASgLMhwuZXRjZHNlcnZlcnBiLlN0YXR1c1Jlc3BvbnNlEg8KB3Byb2JsZW0YAyABKAkSDwoHbWV0cmljcxgEIAEoCRIXCg9ldGNsaXRlX3ZlcnNpb24YBSABKAkSJAoIcHJvYmxlbXMYBiADKAsyEi5ldGNsaXRlcGIuUHJvYmxlbSJaCgdQcm9ibGVtEgwKBGtpbmQYASABKAkSDAoEdGV4dBgCIAEoCRIOCgZyZW1lZHkYAyABKAkSEwoLaXNfY3JpdGljYWwYBCABKAgSDgoGYWdlX21zGAUgASgDImQKD0ZpbmRLZXlzUmVxdWVzdBIMCgRwYXJ0GAEgASgMEgsKA2tleRgCIAEoDBIRCglyYW5nZV9lbmQYAyABKAwSDQoFbGltaXQYBCABKAMSFAoMc2VyaWFsaXphYmxlGAUgASgIIm8KEEZpbmRLZXlzUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEgwKBGtleXMYAiADKAwSDAoEbmV4dBgDIAEoDBIRCglsb29rZWRfYXQYBCABKAMiFAoSQmFja3VwU3RhdGVSZXF1ZXN0IoMBChNCYWNrdXBTdGF0ZVJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchISCgppc193cml0aW5nGAIgASgIEhEKCW5ld2VzdF9tcxgDIAEoAxIXCg93YWl0aW5nX2VudHJpZXMYBCABKAMiGwoZTGlzdFJlY292ZXJ5UG9pbnRzUmVxdWVzdCJqChpMaXN0UmVjb3ZlcnlQb2ludHNSZXNwb25zZRIOCgZ0YXJnZXQYASABKAkSKgoHd2luZG93cxgCIAMoCzIZLmV0Y2xpdGVwYi5SZWNvdmVyeVdpbmRvdxIQCghwcm9ibGVtcxgDIAMoCSKVAQoOUmVjb3ZlcnlXaW5kb3cSEAoIdGltZWxpbmUYASABKAkSDwoHZnJvbV9tcxgCIAEoAxINCgV0b19tcxgDIAEoAxIVCg1mcm9tX3JldmlzaW9uGAQgASgDEhMKC3RvX3JldmlzaW9uGAUgASgDEhEKCXNuYXBzaG90cxgGIAEoAxISCgpzaXplX2J5dGVzGAcgASgDIisKF0RlZnJhZ21lbnRNZW1iZXJSZXF1ZXN0EhAKCG1lbWJlcklEGAEgASgEIhoKGERlZnJhZ21lbnRNZW1iZXJSZXNwb25zZSItChlUcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0EhAKCHRhcmdldElEGAEgASgEIhwKGlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlIhYKFFdpdG5lc3NTdGF0dXNSZXF1ZXN0IkAKFVdpdG5lc3NTdGF0dXNSZXNwb25zZRInCgdtZW1iZXJzGAEgAygLMhYuZXRjbGl0ZXBiLldpdG5lc3NWaWV3Iq0BCgtXaXRuZXNzVmlldxIRCgltZW1iZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRISCgp3aXRuZXNzX2lkGAMgASgJEhAKCGxvY2F0aW9uGAQgASgJEhEKCXJlYWNoYWJsZRgFIAEoCBIOCgZyZWNvcmQYBiABKAkSDAoEc29sbxgHIAEoCBIVCg1jYW5fdGFrZV9vdmVyGAggASgIEg8KB3Byb2JsZW0YCSABKAkiFgoUUmVtb3ZlV2l0bmVzc1JlcXVlc3QiFwoVUmVtb3ZlV2l0bmVzc1Jlc3BvbnNlMqkICgdFeHBsb3JlEkYKCUxpc3RMZXZlbBIbLmV0Y2xpdGVwYi5MaXN0TGV2ZWxSZXF1ZXN0GhwuZXRjbGl0ZXBiLkxpc3RMZXZlbFJlc3BvbnNlEkkKClJldmlzaW9uQXQSHC5ldGNsaXRlcGIuUmV2aXNpb25BdFJlcXVlc3QaHS5ldGNsaXRlcGIuUmV2aXNpb25BdFJlc3BvbnNlEkAKB1RpbWVzT2YSGS5ldGNsaXRlcGIuVGltZXNPZlJlcXVlc3QaGi5ldGNsaXRlcGIuVGltZXNPZlJlc3BvbnNlEkkKCkF1ZGl0TGluZXMSHC5ldGNsaXRlcGIuQXVkaXRMaW5lc1JlcXVlc3QaHS5ldGNsaXRlcGIuQXVkaXRMaW5lc1Jlc3BvbnNlEk8KDENsdXN0ZXJTdGF0ZRIeLmV0Y2xpdGVwYi5DbHVzdGVyU3RhdGVSZXF1ZXN0Gh8uZXRjbGl0ZXBiLkNsdXN0ZXJTdGF0ZVJlc3BvbnNlEk8KDENoZWNrQ2x1c3RlchIeLmV0Y2xpdGVwYi5DaGVja0NsdXN0ZXJSZXF1ZXN0Gh8uZXRjbGl0ZXBiLkNsdXN0ZXJTdGF0ZVJlc3BvbnNlEkMKCEZpbmRLZXlzEhouZXRjbGl0ZXBiLkZpbmRLZXlzUmVxdWVzdBobLmV0Y2xpdGVwYi5GaW5kS2V5c1Jlc3BvbnNlEkwKC0JhY2t1cFN0YXRlEh0uZXRjbGl0ZXBiLkJhY2t1cFN0YXRlUmVxdWVzdBoeLmV0Y2xpdGVwYi5CYWNrdXBTdGF0ZVJlc3BvbnNlEmEKEkxpc3RSZWNvdmVyeVBvaW50cxIkLmV0Y2xpdGVwYi5MaXN0UmVjb3ZlcnlQb2ludHNSZXF1ZXN0GiUuZXRjbGl0ZXBiLkxpc3RSZWNvdmVyeVBvaW50c1Jlc3BvbnNlElsKEERlZnJhZ21lbnRNZW1iZXISIi5ldGNsaXRlcGIuRGVmcmFnbWVudE1lbWJlclJlcXVlc3QaIy5ldGNsaXRlcGIuRGVmcmFnbWVudE1lbWJlclJlc3BvbnNlEmEKElRyYW5zZmVyTGVhZGVyc2hpcBIkLmV0Y2xpdGVwYi5UcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0GiUuZXRjbGl0ZXBiLlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlElIKDVdpdG5lc3NTdGF0dXMSHy5ldGNsaXRlcGIuV2l0bmVzc1N0YXR1c1JlcXVlc3QaIC5ldGNsaXRlcGIuV2l0bmVzc1N0YXR1c1Jlc3BvbnNlElIKDVJlbW92ZVdpdG5lc3MSHy5ldGNsaXRlcGIuUmVtb3ZlV2l0bmVzc1JlcXVlc3QaIC5ldGNsaXRlcGIuUmVtb3ZlV2l0bmVzc1Jlc3BvbnNlYgZwcm90bzM", [file_etcdserverpb_rpc]);
 
 /**
  * @generated from message etclitepb.ListLevelRequest
@@ -330,6 +330,30 @@ export const ClusterStateRequestSchema: GenMessage<ClusterStateRequest> = /*@__P
   messageDesc(file_etclitepb_explore, 10);
 
 /**
+ * @generated from message etclitepb.CheckClusterRequest
+ */
+export type CheckClusterRequest = Message<"etclitepb.CheckClusterRequest"> & {
+  /**
+   * Empty if a token or a client certificate identifies the caller.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string password = 2;
+   */
+  password: string;
+};
+
+/**
+ * Describes the message etclitepb.CheckClusterRequest.
+ * Use `create(CheckClusterRequestSchema)` to create a new message.
+ */
+export const CheckClusterRequestSchema: GenMessage<CheckClusterRequest> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 11);
+
+/**
  * @generated from message etclitepb.ClusterStateResponse
  */
 export type ClusterStateResponse = Message<"etclitepb.ClusterStateResponse"> & {
@@ -373,6 +397,13 @@ export type ClusterStateResponse = Message<"etclitepb.ClusterStateResponse"> & {
    * @generated from field: string user = 7;
    */
   user: string;
+
+  /**
+   * Why it is not safe to stop an arbitrary member; empty if it is, for a single member, and with `alone`.
+   *
+   * @generated from field: string risk = 8;
+   */
+  risk: string;
 };
 
 /**
@@ -380,7 +411,7 @@ export type ClusterStateResponse = Message<"etclitepb.ClusterStateResponse"> & {
  * Use `create(ClusterStateResponseSchema)` to create a new message.
  */
 export const ClusterStateResponseSchema: GenMessage<ClusterStateResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 11);
+  messageDesc(file_etclitepb_explore, 12);
 
 /**
  * @generated from message etclitepb.MemberState
@@ -400,7 +431,7 @@ export type MemberState = Message<"etclitepb.MemberState"> & {
   status?: StatusResponse | undefined;
 
   /**
-   * A description of the member's problem; empty if none is known.
+   * Why the member cannot replicate; empty if no reason is known.
    *
    * @generated from field: string problem = 3;
    */
@@ -419,6 +450,13 @@ export type MemberState = Message<"etclitepb.MemberState"> & {
    * @generated from field: string etclite_version = 5;
    */
   etcliteVersion: string;
+
+  /**
+   * All of its current problems, the critical ones first.
+   *
+   * @generated from field: repeated etclitepb.Problem problems = 6;
+   */
+  problems: Problem[];
 };
 
 /**
@@ -426,7 +464,50 @@ export type MemberState = Message<"etclitepb.MemberState"> & {
  * Use `create(MemberStateSchema)` to create a new message.
  */
 export const MemberStateSchema: GenMessage<MemberState> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 12);
+  messageDesc(file_etclitepb_explore, 13);
+
+/**
+ * @generated from message etclitepb.Problem
+ */
+export type Problem = Message<"etclitepb.Problem"> & {
+  /**
+   * One of the kinds in docs/operations/monitoring.md.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string text = 2;
+   */
+  text: string;
+
+  /**
+   * @generated from field: string remedy = 3;
+   */
+  remedy: string;
+
+  /**
+   * Whether it fails requests or endangers writes now.
+   *
+   * @generated from field: bool is_critical = 4;
+   */
+  isCritical: boolean;
+
+  /**
+   * Milliseconds since the member noticed it; 0 if unknown.
+   *
+   * @generated from field: int64 age_ms = 5;
+   */
+  ageMs: bigint;
+};
+
+/**
+ * Describes the message etclitepb.Problem.
+ * Use `create(ProblemSchema)` to create a new message.
+ */
+export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 14);
 
 /**
  * @generated from message etclitepb.FindKeysRequest
@@ -469,7 +550,7 @@ export type FindKeysRequest = Message<"etclitepb.FindKeysRequest"> & {
  * Use `create(FindKeysRequestSchema)` to create a new message.
  */
 export const FindKeysRequestSchema: GenMessage<FindKeysRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 13);
+  messageDesc(file_etclitepb_explore, 15);
 
 /**
  * @generated from message etclitepb.FindKeysResponse
@@ -505,7 +586,7 @@ export type FindKeysResponse = Message<"etclitepb.FindKeysResponse"> & {
  * Use `create(FindKeysResponseSchema)` to create a new message.
  */
 export const FindKeysResponseSchema: GenMessage<FindKeysResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 14);
+  messageDesc(file_etclitepb_explore, 16);
 
 /**
  * @generated from message etclitepb.BackupStateRequest
@@ -518,7 +599,7 @@ export type BackupStateRequest = Message<"etclitepb.BackupStateRequest"> & {
  * Use `create(BackupStateRequestSchema)` to create a new message.
  */
 export const BackupStateRequestSchema: GenMessage<BackupStateRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 15);
+  messageDesc(file_etclitepb_explore, 17);
 
 /**
  * @generated from message etclitepb.BackupStateResponse
@@ -556,7 +637,7 @@ export type BackupStateResponse = Message<"etclitepb.BackupStateResponse"> & {
  * Use `create(BackupStateResponseSchema)` to create a new message.
  */
 export const BackupStateResponseSchema: GenMessage<BackupStateResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 16);
+  messageDesc(file_etclitepb_explore, 18);
 
 /**
  * @generated from message etclitepb.ListRecoveryPointsRequest
@@ -569,7 +650,7 @@ export type ListRecoveryPointsRequest = Message<"etclitepb.ListRecoveryPointsReq
  * Use `create(ListRecoveryPointsRequestSchema)` to create a new message.
  */
 export const ListRecoveryPointsRequestSchema: GenMessage<ListRecoveryPointsRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 17);
+  messageDesc(file_etclitepb_explore, 19);
 
 /**
  * @generated from message etclitepb.ListRecoveryPointsResponse
@@ -602,7 +683,7 @@ export type ListRecoveryPointsResponse = Message<"etclitepb.ListRecoveryPointsRe
  * Use `create(ListRecoveryPointsResponseSchema)` to create a new message.
  */
 export const ListRecoveryPointsResponseSchema: GenMessage<ListRecoveryPointsResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 18);
+  messageDesc(file_etclitepb_explore, 20);
 
 /**
  * A snapshot and the unbroken log entries after it. Every revision in a window can be restored.
@@ -655,7 +736,7 @@ export type RecoveryWindow = Message<"etclitepb.RecoveryWindow"> & {
  * Use `create(RecoveryWindowSchema)` to create a new message.
  */
 export const RecoveryWindowSchema: GenMessage<RecoveryWindow> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 19);
+  messageDesc(file_etclitepb_explore, 21);
 
 /**
  * @generated from message etclitepb.DefragmentMemberRequest
@@ -672,7 +753,7 @@ export type DefragmentMemberRequest = Message<"etclitepb.DefragmentMemberRequest
  * Use `create(DefragmentMemberRequestSchema)` to create a new message.
  */
 export const DefragmentMemberRequestSchema: GenMessage<DefragmentMemberRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 20);
+  messageDesc(file_etclitepb_explore, 22);
 
 /**
  * @generated from message etclitepb.DefragmentMemberResponse
@@ -685,7 +766,7 @@ export type DefragmentMemberResponse = Message<"etclitepb.DefragmentMemberRespon
  * Use `create(DefragmentMemberResponseSchema)` to create a new message.
  */
 export const DefragmentMemberResponseSchema: GenMessage<DefragmentMemberResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 21);
+  messageDesc(file_etclitepb_explore, 23);
 
 /**
  * @generated from message etclitepb.TransferLeadershipRequest
@@ -704,7 +785,7 @@ export type TransferLeadershipRequest = Message<"etclitepb.TransferLeadershipReq
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 22);
+  messageDesc(file_etclitepb_explore, 24);
 
 /**
  * @generated from message etclitepb.TransferLeadershipResponse
@@ -717,7 +798,7 @@ export type TransferLeadershipResponse = Message<"etclitepb.TransferLeadershipRe
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 23);
+  messageDesc(file_etclitepb_explore, 25);
 
 /**
  * @generated from message etclitepb.WitnessStatusRequest
@@ -730,7 +811,7 @@ export type WitnessStatusRequest = Message<"etclitepb.WitnessStatusRequest"> & {
  * Use `create(WitnessStatusRequestSchema)` to create a new message.
  */
 export const WitnessStatusRequestSchema: GenMessage<WitnessStatusRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 24);
+  messageDesc(file_etclitepb_explore, 26);
 
 /**
  * @generated from message etclitepb.WitnessStatusResponse
@@ -749,7 +830,7 @@ export type WitnessStatusResponse = Message<"etclitepb.WitnessStatusResponse"> &
  * Use `create(WitnessStatusResponseSchema)` to create a new message.
  */
 export const WitnessStatusResponseSchema: GenMessage<WitnessStatusResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 25);
+  messageDesc(file_etclitepb_explore, 27);
 
 /**
  * @generated from message etclitepb.WitnessView
@@ -820,7 +901,7 @@ export type WitnessView = Message<"etclitepb.WitnessView"> & {
  * Use `create(WitnessViewSchema)` to create a new message.
  */
 export const WitnessViewSchema: GenMessage<WitnessView> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 26);
+  messageDesc(file_etclitepb_explore, 28);
 
 /**
  * @generated from message etclitepb.RemoveWitnessRequest
@@ -833,7 +914,7 @@ export type RemoveWitnessRequest = Message<"etclitepb.RemoveWitnessRequest"> & {
  * Use `create(RemoveWitnessRequestSchema)` to create a new message.
  */
 export const RemoveWitnessRequestSchema: GenMessage<RemoveWitnessRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 27);
+  messageDesc(file_etclitepb_explore, 29);
 
 /**
  * @generated from message etclitepb.RemoveWitnessResponse
@@ -846,7 +927,7 @@ export type RemoveWitnessResponse = Message<"etclitepb.RemoveWitnessResponse"> &
  * Use `create(RemoveWitnessResponseSchema)` to create a new message.
  */
 export const RemoveWitnessResponseSchema: GenMessage<RemoveWitnessResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 28);
+  messageDesc(file_etclitepb_explore, 30);
 
 /**
  * @generated from service etclitepb.Explore
@@ -901,6 +982,16 @@ export const Explore: GenService<{
   clusterState: {
     methodKind: "unary";
     input: typeof ClusterStateRequestSchema;
+    output: typeof ClusterStateResponseSchema;
+  },
+  /**
+   * As ClusterState, after a check of the witness. It accepts a password instead of a token, because a login needs a quorum.
+   *
+   * @generated from rpc etclitepb.Explore.CheckCluster
+   */
+  checkCluster: {
+    methodKind: "unary";
+    input: typeof CheckClusterRequestSchema;
     output: typeof ClusterStateResponseSchema;
   },
   /**

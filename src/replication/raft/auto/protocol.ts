@@ -210,6 +210,8 @@ const logIntervalMs = 30_000;
 
 /** A member of `--initial-cluster` other than the local one. */
 export interface PolledPeer {
+  /** Why the request failed, such as a certificate from another cluster secret. */
+  readonly error?: string;
   readonly name: string;
   readonly urls: readonly string[];
   /** Undefined if no server responded, or an unrelated one did. */
@@ -245,7 +247,7 @@ export function pollPeers(
       const ignored = isRaftPeer ? undefined : mismatch(flags, name, status);
       return ignored === undefined ? { name, urls, status } : { name, urls, ignored };
     } catch (error) {
-      if (!(error instanceof AutoUnsupportedError)) return { name, urls };
+      if (!(error instanceof AutoUnsupportedError)) return { error: (error as Error).message, name, urls };
       return { name, urls, ignored: error.message, lacksAuto: true };
     }
   };
@@ -276,7 +278,9 @@ function mismatch(flags: AutoFlags, name: string, status: BootstrapStatus): stri
 export function missingFields(peers: readonly PolledPeer[]): LogFields {
   const missing = peers.filter(({ status }) => status === undefined);
   const ignored = missing.flatMap(({ urls, ignored }) => (ignored ? [`${urls.join()}: ${ignored}`] : []));
+  const errors = missing.flatMap(({ name, error }) => (error ? `${name}: ${error}` : []));
   return {
+    ...(errors.length > 0 && { errors }),
     missing: missing.map(({ name, urls }) => `${name}=${urls.join()}`),
     ...(ignored.length > 0 && { "ignored-responses": ignored }),
   };

@@ -189,7 +189,12 @@ export const guides: readonly Document[] = [
     path: "docs/operations/tls.md",
     workDir: "empty",
     script: tls,
-    notRun: Object.fromEntries(["cat new-secret", "--signer", "2G", "sed -i 2d"].map((excerpt) => [excerpt, "the hosts suite runs it"])),
+    notRun: Object.fromEntries(
+      ["cat new-secret", "--signer", "2G", "sed -i 2d"].map((excerpt) => [
+        excerpt,
+        "the hosts suite runs it",
+      ]),
+    ),
     expected: { "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m },
   },
   {

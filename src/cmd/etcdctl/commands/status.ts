@@ -1,0 +1,153 @@
+/** `status`: every member's problems, and whether one member may stop. */
+import { setTimeout as delay } from "node:timers/promises";
+import { Client, type ClientOptions } from "../../../client/client.ts";
+import * as explore from "../../../client/methods/explore.ts";
+import { type EtcdError, GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
+import type { ClusterStateResponse } from "../../../codec/gen/plain.ts";
+import { formatGoDuration } from "../../../lib/go-duration.ts";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import type { CtlCall } from "../call.ts";
+import { diagnose } from "../diagnose.ts";
+import { badArguments, Exit, ExitCode } from "../exit.ts";
+import { wrapped } from "../top-screen.ts";
+
+/** A member waits for its witness, and then for its peers. */
+const memberWaitMs = 10_000;
+const retryMs = 1_000;
+
+interface Reply {
+  readonly endpoint: string;
+  readonly state?: ClusterStateResponse;
+  readonly error?: string;
+}
+
+export async function status(call: CtlCall): Promise<undefined> {
+  const { flags, io } = call;
+  if (call.args.length > 0) badArguments("status takes no arguments");
+  const options = await call.clientOptions();
+  const endMs = performance.now() + flags.durationMs("wait");
+  const timeoutMs = flags.durationMs("command-timeout") + memberWaitMs;
+  const check = async () =>
+    summarize(await Promise.all(options.endpoints.map((endpoint) => ask(endpoint, options, timeoutMs))));
+  let summary = await check();
+  while (!summary.ok && performance.now() + retryMs < endMs) summary = await delay(retryMs).then(check);
+  io.out(
+    call.format === "json"
+      ? `${JSON.stringify(summary)}\n`
+      : describe(summary, io.screen?.columns ?? Infinity),
+  );
+  if (!summary.ok) throw new Exit(ExitCode.error, summary.verdict);
+}
+
+/** The password is in the request, because a login needs a quorum. */
+async function ask(endpoint: string, { user, ...options }: ClientOptions, timeoutMs: number): Promise<Reply> {
+  const failed = new AbortController();
+  let diagnosis: ReturnType<typeof diagnose> | undefined;
+  const onConnect: ClientOptions["onConnect"] = (target, error) => {
+    if (!error) return;
+    diagnosis ??= diagnose(target, error, options.tls);
+    failed.abort();
+  };
+  const client = new Client({ ...options, endpoints: [endpoint], onConnect });
+  try {
+    return {
+      endpoint,
+      state: await client.unary(explore.checkCluster, { ...user }, { timeoutMs, signal: failed.signal }),
+    };
+  } catch (error) {
+    const { code, message } = error as EtcdError;
+    if (hasReason(error, "userEmpty"))
+      throw new Exit(ExitCode.error, `${message}: set --user, or --cert and --key`);
+    const other =
+      code === GrpcCode.unimplemented
+        ? "not a current etclite server: omit it from --endpoints, or use `endpoint status`"
+        : message;
+    return { endpoint, error: (await diagnosis)?.text ?? other };
+  } finally {
+    client.close();
+  }
+}
+
+/** The result is the output of `-w json`. */
+function summarize(replies: readonly Reply[]) {
+  const reach = ({ members }: ClusterStateResponse) => members.filter(({ status }) => status).length;
+  const states = replies.flatMap(({ state }) => state ?? []).sort((a, b) => reach(b) - reach(a));
+  const [best] = states;
+  const isForeign = ({ header }: ClusterStateResponse) =>
+    header!.cluster_id !== best!.header!.cluster_id ||
+    !best!.members.some(({ member }) => member!.ID === header!.member_id);
+  const related = states.filter((state) => !isForeign(state));
+  const members = (best?.members ?? []).map((seen) => {
+    const { ID, name, isLearner, clientURLs } = seen.member!;
+    // A member that its peers cannot reach may have responded to this client.
+    const reports = related.flatMap((state) => state.members);
+    const { status, problems } = reports.find((one) => one.member!.ID === ID && one.status) ?? seen;
+    const leader = status?.header ? status.leader : best!.leader;
+    return {
+      name: name || ID.toString(16),
+      id: ID.toString(16),
+      role: !status
+        ? "no response"
+        : leader === 0n
+          ? "no leader"
+          : leader === ID
+            ? "leader"
+            : isLearner
+              ? "learner"
+              : "follower",
+      clientURLs,
+      ...(status?.header && { revision: Number(status.header.revision), dbSize: Number(status.dbSize) }),
+      problems: problems.map(({ kind, text, remedy, is_critical, age_ms }) => ({
+        kind,
+        text,
+        remedy,
+        critical: is_critical,
+        seconds: Number(age_ms / 1000n),
+      })),
+    };
+  });
+  members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  const failedEndpoints = replies.flatMap(
+    ({ endpoint, state, error = "serves another cluster than the other endpoints" }) =>
+      state && !isForeign(state) ? [] : { endpoint, error },
+  );
+  const count = failedEndpoints.length + members.flatMap(({ problems }) => problems).length;
+  const risk = best ? (related.find((state) => state.risk)?.risk ?? "") : "No member has reported its state.";
+  const found = count === 0 ? "No problems." : count === 1 ? "1 problem." : `${count} problems.`;
+  const spare = members.length === 1 ? "This is the only member." : "Any one member may stop.";
+  return {
+    ok: count === 0 && risk === "",
+    verdict: `${found} ${risk || (count === 0 ? spare : "The quorum is not at risk.")}`,
+    members,
+    failedEndpoints,
+  };
+}
+
+function describe(
+  { ok, verdict, members, failedEndpoints }: ReturnType<typeof summarize>,
+  width: number,
+): string {
+  const rows = members.map(({ name, role, revision, dbSize, clientURLs }) => [
+    name,
+    role,
+    String(revision ?? "-"),
+    dbSize === undefined ? "-" : humanBytes(dbSize),
+    clientURLs[0] ?? "-",
+  ]);
+  if (rows.length > 0) rows.unshift(["MEMBER", "ROLE", "REVISION", "DB SIZE", "ENDPOINT"]);
+  const pad = (cell: string, at: number) => cell.padEnd(Math.max(...rows.map((row) => row[at]!.length)));
+  const problems = members.flatMap(({ name, problems }) => problems.map((problem) => ({ name, ...problem })));
+  const paragraphs = [
+    ...[...Map.groupBy(problems, ({ remedy }) => remedy)].map(([remedy, group]) => [
+      ...group.map(
+        ({ name, text, seconds }) =>
+          `${name}: ${text}${seconds > 0 ? ` (for ${formatGoDuration(1000 * seconds)})` : ""}`,
+      ),
+      `Remedy: ${remedy}`,
+    ]),
+    failedEndpoints.map(({ endpoint, error }) => `${endpoint}: ${error}`),
+    ok ? [verdict] : [],
+  ].map((lines) => lines.flatMap((line) => wrapped(line, width)));
+  const table = rows.map((row) => row.map(pad).join("  ").trimEnd());
+  return `${[table, ...paragraphs].flatMap((lines) => lines.join("\n") || []).join("\n\n")}\n`;
+}

@@ -1,0 +1,83 @@
+/** Lists the problems that follow from the server's state, and exports the whole list. Other components add theirs through the logger. */
+import { AlarmType } from "../codec/gen/services.ts";
+import type { Metrics } from "../lib/metrics.ts";
+import type { Fault, Problem, Problems } from "../lib/problems.ts";
+import type { DataDir } from "../server/datadir/open-data.ts";
+import type { EtcdServer } from "../server/etcd-server.ts";
+import { corruptDataProblem } from "../server/members/member-report.ts";
+
+/** The precision of a problem's age. */
+const pollIntervalMs = 5_000;
+
+export interface Watched {
+  readonly server: EtcdServer;
+  readonly metrics: Metrics;
+  readonly monitor: { readonly splitBrain: string | undefined } | undefined;
+  readonly data: Pick<DataDir, "diskMonitor">;
+}
+
+export function watchProblems(problems: Problems, watched: Watched): { stop(): void } {
+  problems.observe(() => faultsOf(watched));
+  registerProblemMetric(watched.metrics, () => problems.list());
+  const timer = setInterval(() => problems.list(), pollIntervalMs);
+  return { stop: () => clearInterval(timer) };
+}
+
+/** Anyone can read metrics, so they have only the kind. */
+export function registerProblemMetric(metrics: Metrics, list: () => readonly Problem[]): void {
+  metrics.collected(
+    "gauge",
+    "etclite_problems",
+    "The number of current problems of this member, by kind.",
+    () =>
+      [...Map.groupBy(list(), ({ kind }) => kind)].map(([kind, group]) => [
+        { kind, severity: group[0]!.isCritical ? "critical" : "warning" },
+        group.length,
+      ]),
+  );
+}
+
+function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): Fault[] {
+  const { cluster, log, machine, status } = server;
+  const when = (condition: unknown, text: string) => (condition ? text : undefined);
+  // An alarm outlives the member that has raised it, and still rejects writes.
+  const hasAlarm = (type: AlarmType) =>
+    machine.alarms
+      .list(type)
+      .some(
+        ({ memberID }) =>
+          memberID === cluster.localId || !cluster.members().some(({ id }) => id === memberID),
+      );
+  const witness = log.witness?.status;
+  const lacksWitness =
+    (witness?.location ?? witness?.witnessId) !== undefined && !witness!.canTakeOver && !witness!.isSolo;
+  return [
+    {
+      kind: "no-leader",
+      text: when(!server.hasLeader, "has no leader"),
+      remedy: when(log.dependency, "check the shared log, and the network between the members"),
+    },
+    { kind: "split-brain", text: when(monitor?.splitBrain, `split brain: ${monitor?.splitBrain}`) },
+    {
+      kind: "corruption",
+      text: when(server.corruption.alarm !== undefined || hasAlarm(AlarmType.CORRUPT), corruptDataProblem),
+    },
+    { kind: "replication", text: log.problem },
+    { kind: "shared-log", text: log.dependency?.problem },
+    { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
+    { kind: "disk-full", text: when(disks.isFull, "disk is full") },
+    { kind: "disk-low", text: disks.isFull ? undefined : disks.lowSpace },
+    { kind: "quota-exceeded", text: when(hasAlarm(AlarmType.NOSPACE), "raised the NOSPACE alarm") },
+    {
+      kind: "solo",
+      text: when(witness?.isSolo, "leads alone with the witness's vote, so new writes have one copy"),
+    },
+    {
+      kind: "witness",
+      text: when(
+        lacksWitness,
+        `could not take over from its peer: ${witness?.problem ?? "no witness is in use"}`,
+      ),
+    },
+  ];
+}

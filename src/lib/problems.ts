@@ -1,0 +1,113 @@
+/** A member's list of current problems. `ctl status`, `ctl top`, the console and the alerts show it, and have no thresholds of their own. */
+import type { Clock } from "./clock.ts";
+
+const critical = (remedy: string) => ({ isCritical: true, remedy });
+const warning = (remedy: string) => ({ isCritical: false, remedy });
+
+/** A critical problem fails requests or endangers writes now. docs/operations/monitoring.md lists the kinds. */
+export const problemKinds = {
+  "no-response": critical("start the member, or read its log for what it waits for"),
+  "no-leader": critical(
+    "start or reconnect a majority of the members; if they are lost, see docs/operations/disaster-recovery.md",
+  ),
+  "split-brain": critical(
+    "choose the data to keep, stop the members of the other cluster, and move their data directories aside",
+  ),
+  corruption: critical("repair or replace the member; see docs/operations/corruption.md"),
+  replication: critical("read the member's log, and stop no other member"),
+  "disk-stalled": critical("check the disk, and what else uses it"),
+  "disk-full": critical("free disk space; the member then resumes by itself"),
+  "quota-exceeded": critical("compact, defragment and disarm the alarm, or raise --quota-backend-bytes"),
+  "shared-log": critical("check the database and the network; see docs/operations/shared-log.md"),
+  solo: critical("start or reconnect the other member"),
+  witness: warning("run `etclite ctl witness status`, and stop neither member"),
+  peer: warning("start that member, or check the firewall and the certificates between the two"),
+  clock: warning("synchronize the clocks"),
+  "disk-low": warning("free disk space, or compact and defragment"),
+  "quota-near": warning("compact, delete keys, or raise --quota-backend-bytes"),
+  certificate: warning("replace the file; no restart is needed"),
+  backup: warning(
+    "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
+  ),
+  restore: warning("run `etclite utl backups --verify`; see docs/operations/backup.md"),
+  "audit-log": warning("free space on the disk of the audit log, or use a faster one"),
+  memory: warning("raise --memory-limit, or reduce the load"),
+} as const;
+
+export type ProblemKind = keyof typeof problemKinds;
+
+export interface Fault {
+  readonly kind: ProblemKind;
+  /** Distinguishes problems of one kind: a peer's ID, or a file. */
+  readonly subject?: string;
+  /** Every user can read it, so it must have no secret, key or value. Undefined if the problem does not exist. */
+  readonly text: string | undefined;
+  /** Replaces the remedy of the kind. */
+  readonly remedy?: string | undefined;
+  /** For a fault whose end cannot be observed: how long it is listed after its last occurrence. */
+  readonly forMs?: number;
+}
+
+export interface Problem {
+  readonly kind: string;
+  readonly text: string;
+  readonly remedy: string;
+  readonly isCritical: boolean;
+  readonly ageMs: bigint;
+}
+
+/** A report must fit into a peer's response limit. */
+const [textLengthMax, problemsMax] = [600, 32];
+
+const keyOf = ({ kind, subject = "" }: Fault): string => `${kind} ${subject}`;
+
+export const problemOf = ({ kind, text = "", remedy }: Fault, ageMs = 0): Problem => ({
+  kind,
+  text: text.slice(0, textLengthMax),
+  ...problemKinds[kind],
+  ...(remedy && { remedy }),
+  ageMs: BigInt(Math.round(ageMs)),
+});
+
+export class Problems {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #reported = new Map<string, { readonly fault: Fault; readonly untilMs: number }>();
+  readonly #sources: (() => readonly Fault[])[] = [];
+  readonly #sinceMs = new Map<string, number>();
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+  }
+
+  /** Adds, updates or, without a `text`, removes a problem. */
+  set(fault: Fault): void {
+    const [key, nowMs] = [keyOf(fault), this.#clock.monotonicMs()];
+    if (fault.text === undefined) this.#reported.delete(key);
+    else {
+      this.#reported.set(key, { fault, untilMs: nowMs + (fault.forMs ?? Infinity) });
+      if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, nowMs);
+    }
+  }
+
+  /** For problems that follow from a component's state. Their age counts from the first call of `list` that finds them. */
+  observe(source: () => readonly Fault[]): void {
+    this.#sources.push(source);
+  }
+
+  /** The critical problems are first. */
+  list(): Problem[] {
+    const nowMs = this.#clock.monotonicMs();
+    const observed = this.#sources.flatMap((source) => source()).filter(({ text }) => text !== undefined);
+    const current = new Map(observed.map((fault) => [keyOf(fault), fault]));
+    for (const [key, { fault, untilMs }] of this.#reported) {
+      if (nowMs < untilMs) current.set(key, fault);
+      else this.#reported.delete(key);
+    }
+    for (const key of this.#sinceMs.keys()) if (!current.has(key)) this.#sinceMs.delete(key);
+    for (const key of current.keys()) if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, nowMs);
+    return [...current]
+      .map(([key, fault]) => problemOf(fault, nowMs - this.#sinceMs.get(key)!))
+      .sort((a, b) => Number(b.isCritical) - Number(a.isCritical))
+      .slice(0, problemsMax);
+  }
+}

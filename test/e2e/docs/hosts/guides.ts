@@ -1,0 +1,189 @@
+/** Follows the guides. The only change to their commands is a shared directory instead of S3. */
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { CodeBlocks } from "../../../framework/document-session.ts";
+import { until } from "../../../framework/report.ts";
+import { configFile, type Host } from "./host.ts";
+import { production, ready, type Site } from "./site.ts";
+
+const tls = new CodeBlocks("docs/operations/tls.md");
+export const witness = new CodeBlocks("docs/operations/witness.md");
+const onShare = (text: string) => text.replace("s3://my-bucket", "/mnt");
+const endpoints = (scheme: string) => `--endpoints ${[1, 2, 3].map((at) => `${scheme}://10.0.0.${at}:2379`)}`;
+const files = (dir: string, user = "app") =>
+  `--cacert ${dir}/ca.crt --cert ${dir}/${user}.crt --key ${dir}/${user}.key`;
+const copy = (from: Host, to: Host, name: string) =>
+  cpSync(join(from.home, name), join(to.home, name), { recursive: true });
+const restart = "systemctl stop etclite; systemctl start --no-block etclite";
+
+export async function startPair(site: Site): Promise<[Host, Host, Host]> {
+  const [hub, first, second] = [await site.host(9), await site.host(1), await site.host(2)];
+  site.hosts.push(first, second);
+  await hub.must(witness.take("etclite init hub", "utl cert site-7"));
+  copy(hub, first, "site-7");
+  await second.must(witness.take("etclite join"), await first.must(witness.take("--witness-dir")));
+  await first.must(witness.take("put greeting hello"));
+  return [first, second, hub];
+}
+
+export async function installOwnCa(site: Site): Promise<void> {
+  const [first] = site.hosts as [Host];
+  await first.must(production.take("openssl req -x509"));
+  for (const [at, host] of site.hosts.entries()) {
+    if (at > 0) copy(first, host, "");
+    await host.must(production.take("install -g etclite").replaceAll("node1", `node${at + 1}`));
+  }
+}
+
+export const guides: Record<string, (site: Site) => Promise<void>> = {
+  async "three hosts, an application, a backup, a replaced host and a restore"(site) {
+    const [first, , third] = await site.start();
+    await first.must(production.take("utl cert app"));
+    const client = await site.host(8);
+    copy(first, client, "app");
+    assert.match(await client.must(production.take("curl")), /^OK\n.*"value":"hello"/);
+    const app = `etcdctl ${endpoints("https")} ${files("app")}`;
+    assert.match((await client.run(`${app} put /other v`)).stderr, /permission denied/);
+    await site.each(`cat >> ${configFile}`, onShare(production.take("backup-to")));
+    await site.each(production.take(".aws/config", "systemctl restart"));
+    await first.must(ready);
+    assert.match((await first.run(onShare(production.take("utl backups")))).stderr, /files are intact/);
+    assert.equal(await client.must("curl -f 10.0.0.3:2381/readyz"), "ok\n");
+
+    await third[Symbol.asyncDispose]();
+    site.hosts[2] = await site.host(3);
+    await site.hosts[2].must(
+      "etclite join; systemctl start etclite",
+      await first.must("etclite utl join-token"),
+    );
+    await first.must(ready);
+    await site.each(
+      "! grep -rsF -f /etc/etclite/cluster-secret /mnt /var/log /var/lib /proc/[0-9]*/cmdline ~",
+    );
+    await site.each("systemctl kill etclite; rm -r /var/lib/etclite/data");
+    await site.each(restart);
+    await first.must(ready);
+    assert.equal(await client.must(`${app} get /app/greeting --print-value-only`), "hello\n");
+  },
+
+  async "a single device"(site) {
+    const host = await site.host(1);
+    await host.must("etclite init; systemctl start etclite");
+    assert.match(await host.must("etclite ctl put a 1; etclite ctl status"), /^OK\n[\s\S]*No problems/);
+  },
+
+  async "a pair with its hub"(site) {
+    const [first, second, hub] = await startPair(site);
+    const asSite = `etcdctl ${files("site-7", "site-7")} --endpoints`;
+    assert.match(
+      (await hub.run(`${asSite} 10.0.0.9:2379 put /witness/site-70/record v`)).stderr,
+      /permission denied/,
+    );
+    assert.notEqual(
+      (await hub.run("etclite ctl --insecure-skip-tls-verify --endpoints 10.0.0.1:2379 get greeting")).status,
+      0,
+    );
+    await second.must("systemctl kill etclite");
+    assert.match(await first.must(witness.take("still here")), /^still here$/m);
+    await second.must(`systemctl start etclite; ${ready}`);
+    assert.match(await first.must(witness.take("witness remove")), /Witness removed/);
+    assert.notEqual((await first.run("etclite ctl status")).status, 0);
+  },
+
+  async "a pair with one clock at 1970, and with both five years ahead"(site) {
+    const [first, second] = await startPair(site);
+    const put = "until etclite ctl put a 1; do sleep 1; done";
+    first.clock = "@1970-01-01 00:01:00";
+    await site.each(restart);
+    await first.must("until etclite ctl witness status; do sleep 1; done");
+    assert.match(first.log, /"ts":"1970-/);
+    await second.must(`${put}; systemctl kill etclite`);
+    await first.must(put);
+    first.clock = second.clock = "+5y";
+    await site.each(restart);
+    await first.must(`${ready}; ${put}`);
+    second.clock = undefined;
+    await second.must(put);
+  },
+
+  async "a new address"(site) {
+    const [first, , third] = await site.start();
+    await site.each(`sed -i s/10.0.0.3/10.0.0.33/g ${configFile} ~/.config/etclite/ctl.yaml`);
+    await third.must(
+      "ip address flush eth0; ip address add 10.0.0.33/24 dev eth0; systemctl restart etclite",
+    );
+    assert.match(await first.must(ready), /node3 .*10\.0\.0\.33/);
+  },
+
+  async "a wrong secret is named in both logs"(site) {
+    const [first, , third] = await site.configure();
+    await third.must("etclite utl secret > /etc/etclite/cluster-secret");
+    await site.each(restart);
+    await until("both have logged it", () =>
+      [first, third].every(({ log }) => log.includes("another cluster secret")),
+    );
+  },
+
+  async "a rotation under writes"(site) {
+    const [first] = await site.start();
+    await first.must(production.take("utl cert app"));
+    let dir = "app";
+    const ctl = () => `etcdctl ${endpoints("https")} ${files(dir)}`;
+    const failures = await site.underWrites(first, ctl, async () => {
+      await site.each(
+        `cat > new-secret\n${tls.take("cat new-secret")}${ready}`,
+        await first.must("etclite utl secret"),
+      );
+      await first.must(tls.take("--signer"));
+      dir = "app-new";
+      await site.each(`${ready}\n${tls.take("2G")}`);
+      await site.each(tls.take("sed -i 2d"));
+    });
+    assert.doesNotMatch(failures.join(), /certificate/);
+    assert.notEqual((await first.run(`etcdctl ${files("app")} --cacert app-new/ca.crt get /app/`)).status, 0);
+  },
+
+  async "one's own CA"(site) {
+    const [first] = await site.configure();
+    await installOwnCa(site);
+    await site.each(
+      `sed -i /^cluster-secret-file/d ${configFile}; cat >> ${configFile}; ${restart}`,
+      production.take("allowed-cn"),
+    );
+    await first.must(
+      `${ready} ${files(".", "root")}; etclite ctl ${files(".", "root")} user add patroni:word; openssl verify -x509_strict -CAfile ca.crt node1.crt json.crt`,
+    );
+    const login = `curl ${files(".", "json")} https://10.0.0.1:2379/v3/auth/authenticate -d '{"name":"patroni","password":"word"}'`;
+    assert.match(await first.must(login), /"token"/);
+    assert.notEqual((await first.run(`curl ${files(".")} https://10.0.0.2:2380/members`)).status, 0);
+  },
+
+  async "a plaintext cluster moves to TLS under writes"(site) {
+    const [first] = await site.configure();
+    await site.each(
+      `rm -r .config; sed -i 's/https/http/g; s/^cluster-secret/#&/' ${configFile}; ${restart}`,
+    );
+    await first.must(
+      `${ready}; etcdctl user add root:word; etcdctl auth enable; etclite utl cert app --cluster-secret-file /etc/etclite/cluster-secret`,
+    );
+    let flags = `--user root:word ${endpoints("http")}`;
+    const roll = async (edit: string) => {
+      for (const host of site.hosts) {
+        await host.must(`sed -i -E '${edit}' ${configFile}; systemctl restart etclite`);
+        await first.must(`${ready} ${flags}`);
+      }
+    };
+    await site.underWrites(
+      first,
+      () => `etcdctl ${flags}`,
+      async () => {
+        await roll("s/^#(cluster-secret.*)/\\1\\nauth-token: simple/; /^listen/s/http(.*)/&,https\\1/");
+        await roll("/^listen/!s/http:/https:/g");
+        flags = `--user root:word --cacert app/ca.crt ${endpoints("https")}`;
+        await roll("s/http:[^,]*,//");
+      },
+    );
+    assert.doesNotMatch(await first.must(`etcdctl ${flags} member list`), /http:/);
+  },
+};

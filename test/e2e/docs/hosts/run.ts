@@ -1,0 +1,53 @@
+/** `npm run suite -- hosts`: follows the guides for several hosts in separate namespaces, and injects faults there. Needs root. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { Report } from "../../../framework/report.ts";
+import { setUpSuite } from "../../../framework/suite.ts";
+import { tool } from "../../../framework/tools.ts";
+import { faults } from "./faults.ts";
+import { guides, witness } from "./guides.ts";
+import { prepareHosts } from "./host.ts";
+import { production, Site } from "./site.ts";
+
+const { options, binary, dir } = setUpSuite(
+  "hosts",
+  { only: { type: "string", default: "" }, inside: { type: "boolean" } },
+  '  --only REGEX    the checks, whose names begin with "guide" or "fault"',
+);
+if (!options.inside) {
+  // The build may need the network. The end of the PID namespace stops every server.
+  await tool("etcdctl");
+  const args = [
+    "--net",
+    "--pid",
+    "--kill-child",
+    "--mount-proc",
+    "bash",
+    "-c",
+    '"$@"; exit $?',
+    "-",
+    process.execPath,
+    import.meta.filename,
+    ...process.argv.slice(2),
+    "--inside",
+  ];
+  process.exit(spawnSync("unshare", args, { stdio: "inherit" }).status ?? 1);
+}
+
+await prepareHosts(dir, binary);
+const report = new Report({ filter: new RegExp(options.only) });
+for (const [group, checks] of Object.entries({ guide: guides, fault: faults })) {
+  for (const [name, check] of Object.entries(checks)) {
+    await using site = new Site(dir);
+    await report.check(`${group}: ${name}`, () => check(site), 300_000);
+  }
+}
+if (options.only === "") {
+  // The browser suite runs these.
+  production.take("openssl pkcs12", "pk12util");
+  await report.check("every command of the guides has run", () =>
+    assert.deepEqual([...production.unusedCommands, ...witness.unusedCommands], []),
+  );
+}
+report.finish();
+process.exit();

@@ -1,0 +1,74 @@
+/** The hosts of one check. */
+import assert from "node:assert/strict";
+import { chmodSync, mkdtempSync } from "node:fs";
+import { join } from "node:path";
+import { CodeBlocks } from "../../../framework/document-session.ts";
+import { Host } from "./host.ts";
+
+export const production = new CodeBlocks("docs/operations/production-deployment.md");
+export const ready = "etclite ctl status --wait 1m";
+
+export class Site {
+  /** The members' hosts. */
+  readonly hosts: Host[] = [];
+  readonly #all: Host[] = [];
+  readonly #dir: string;
+  readonly #share: string;
+
+  constructor(dir: string) {
+    this.#dir = dir;
+    this.#share = mkdtempSync(join(dir, "share-"));
+    chmodSync(this.#share, 0o777);
+  }
+
+  async host(number: number): Promise<Host> {
+    const host = await Host.create(this.#dir, this.#share, number);
+    this.#all.push(host);
+    return host;
+  }
+
+  /** Follows the first section of the production guide, up to the start. */
+  async configure(flags = ""): Promise<[Host, Host, Host]> {
+    for (const number of [1, 2, 3]) this.hosts.push(await this.host(number));
+    const token = await this.hosts[0]!.must(`${production.take("etclite init").trim()} ${flags}`);
+    for (const host of this.hosts.slice(1)) await host.must(production.take("etclite join"), token);
+    return this.hosts as [Host, Host, Host];
+  }
+
+  async start(flags?: string): Promise<[Host, Host, Host]> {
+    const hosts = await this.configure(flags);
+    await this.each(production.take("systemctl start"));
+    assert.match(await hosts[0].must(production.take(`${ready}\n`)), /Any one member may stop/);
+    return hosts;
+  }
+
+  async each(script: string, input?: string): Promise<void> {
+    for (const host of this.hosts) await host.must(script, input);
+  }
+
+  /** Runs `body` while a client writes with the current `ctl()`, and requires every acknowledged key afterwards. Resolves with the failures. */
+  async underWrites(client: Host, ctl: () => string, body: () => Promise<void>): Promise<string[]> {
+    const [keys, failures]: [string[], string[]] = [[], []];
+    let isDone = false;
+    const write = async () => {
+      for (let at = 0; !isDone; at++) {
+        const { status, stderr } = await client.run(`${ctl()} put /app/w${at} v`);
+        if (status === 0) keys.push(`/app/w${at}`);
+        else failures.push(stderr);
+      }
+    };
+    await Promise.all([write(), body().finally(() => (isDone = true))]);
+    const stored = (await client.must(`${ctl()} get --prefix /app/w --keys-only`)).split("\n");
+    assert.ok(keys.length > 3 * failures.length, failures.join());
+    assert.deepEqual(
+      keys.filter((key) => !stored.includes(key)),
+      [],
+    );
+    console.log(`${keys.length} writes succeeded, ${failures.length} failed`);
+    return failures;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const host of this.#all) await host[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,197 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { request } from "node:https";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import {
+  encodeChecked,
+  generateSecret,
+  issueFromSecret,
+  readSecrets,
+  tokenKeyOf,
+} from "../../../src/transport/tls/cluster-secret.ts";
+import { exec } from "../../framework/exec.ts";
+import { freePort } from "../../framework/ports.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { sourceCommand } from "../../framework/source-server.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-secret-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+function secretFile(text = generateSecret()): string {
+  const file = join(mkdtempSync(join(root, "s-")), "secret");
+  writeFileSync(file, text, { mode: 0o600 });
+  return file;
+}
+
+const issueFor = (
+  file: string,
+  user: string,
+  side: "client" | "peer" = "client",
+  untilMs = Date.now() + 3_600_000,
+) => issueFromSecret(file, side, { name: { CN: user }, usages: ["clientAuth"], untilMs });
+
+describe("a cluster secret file", () => {
+  it("gives the keys that Python's cryptography package derives", async () => {
+    const secret = new Uint8Array(32).fill(7);
+    assert.equal(
+      Buffer.from(tokenKeyOf(secret)).toString("hex"),
+      "f33b812a8034a3e5f9eec53f06214662fa6174aaa61e03fb9a5496d65ec4ff34",
+    );
+    const { ca } = await issueFor(secretFile(encodeChecked("etclite-secret-1:", secret)), "app");
+    const { subject, publicKey } = new X509Certificate(ca[0]!);
+    assert.deepEqual(
+      [subject, publicKey.export({ format: "jwk" }).x],
+      ["CN=etclite client CA 299a90f20420", "pmnCtOQ_jOBpa-yIEmjtkqK2uObO696qeuS1XMwA_rI"],
+    );
+  });
+
+  it("is rejected with a remedy, and without its contents", async () => {
+    const secret = generateSecret();
+    const open = secretFile(secret);
+    chmodSync(open, 0o644);
+    for (const [path, message] of [
+      [secretFile(secret.slice(0, -3)), /truncated .* line 1.*copy it/],
+      [secretFile(`${secret}a password\n`), /line 2/],
+      [secretFile("# comment\n"), /is empty: copy it/],
+      [join(root, "missing"), /ENOENT.*copy it/],
+      [secret, /not the secret itself/],
+      ...(process.platform === "win32" ? [] : ([[open, /chmod 600/]] as const)),
+    ] as const) {
+      await assert.rejects(
+        readSecrets(path),
+        (error: Error) => message.test(error.message) && !error.message.includes(secret.slice(20, 40)),
+      );
+    }
+  });
+});
+
+describe("init and join", () => {
+  const { binary, leadingArgs = [] } = sourceCommand();
+  const run = (host: string, args: string, input = "") =>
+    exec(binary, [...leadingArgs, ...args.split(" "), `--config-file=${join(root, host, "etclite.yml")}`], {
+      input,
+      env: { ...cleanEnvironment(), XDG_CONFIG_HOME: join(root, `${host}.home`) },
+    });
+  const read = (host: string, name: string) => readFileSync(join(root, host, name), "utf8");
+
+  it("give two hosts one secret, and overwrite nothing", { timeout: 120_000 }, async () => {
+    const { stdout: token } = await run("a", "init a=127.0.0.1 b=192.0.2.1:4000");
+    const secret = read("a", "cluster-secret");
+    assert.match((await run("a", "init")).stderr, /refusing to overwrite/);
+    assert.match((await run("b", "join --name b", token.slice(0, -9))).stderr, /truncated.*utl join-token/);
+    mkdirSync(join(root, "b/b.etcd/member/store"), { recursive: true });
+    writeFileSync(join(root, "b/b.etcd/member/store/store.db"), "keys");
+    assert.match(
+      (await run("b", "join --name b", token)).stderr,
+      /data of an existing member: move it aside/,
+    );
+    assert.deepEqual(readdirSync(join(root, "b")), ["b.etcd"]);
+    assert.equal((await run("c", "join --name b", token)).status, 0);
+    assert.deepEqual([read("a", "cluster-secret"), read("c", "cluster-secret")], [secret, secret]);
+    assert.match(read("c", "etclite.yml"), /^advertise-client-urls: https:\/\/192.0.2.1:4000$/m);
+  });
+});
+
+describe("a member with a cluster secret", () => {
+  const file = secretFile();
+  let [clientPort, peerPort] = [0, 0];
+  let server: ServerProcess;
+  const asRoot = (...args: string[]) =>
+    ctl([`--endpoints=https://127.0.0.1:${clientPort}`, `--cluster-secret-file=${file}`, ...args]);
+  /** Resolves with the status and the body, or with "rejected". */
+  const send = async (path: string, options: object = {}, body?: object) => {
+    const { ca } = await issueFor(file, "any");
+    return new Promise<string>((resolve) => {
+      const method = body ? "POST" : "GET";
+      const sent = request(
+        { host: "127.0.0.1", port: clientPort, path, method, agent: false, ...options, ca },
+        async (response) => resolve(`${response.statusCode} ${Buffer.concat(await response.toArray())}`),
+      );
+      sent.setHeader("content-type", "application/json");
+      sent.on("error", () => resolve("rejected")).end(JSON.stringify(body));
+    });
+  };
+  const put = (options?: object, key = "/app/a") => send("/v3/kv/put", options, { key: btoa(key) });
+
+  before(
+    async () => {
+      [clientPort, peerPort] = [await freePort(), await freePort()];
+      const [client, peer] = [clientPort, peerPort].map((port) => `https://127.0.0.1:${port}`);
+      const flags = [
+        `--cluster-secret-file=${file}`,
+        "--bcrypt-cost=4",
+        "--name=a",
+        `--initial-cluster=a=${peer}`,
+        `--listen-client-urls=${client}`,
+        `--advertise-client-urls=${client}`,
+        `--listen-peer-urls=${peer}`,
+        `--initial-advertise-peer-urls=${peer}`,
+      ];
+      server = await ServerProcess.start({
+        ...sourceCommand(),
+        dir: join(root, "server"),
+        clientPort,
+        peerPort,
+        flags,
+      });
+      await server.logged(/ready to serve client requests/);
+      await asRoot("user", "add", "app:word", "--grant=/app/");
+    },
+    { timeout: 120_000 },
+  );
+  after(() => server.stop());
+
+  it("serves a user with a certificate or a password, and nobody else", async () => {
+    const app = await issueFor(file, "app");
+    assert.match(await put(app), /^200/);
+    assert.match(await put(app, "/other"), /permission denied/);
+    assert.match(await put(), /user name is empty/);
+    assert.match(await put({ ...app, headers: { origin: "https://other.example" } }), /user name is empty/);
+    const { token } = JSON.parse(
+      (await send("/v3/auth/authenticate", {}, { name: "app", password: "word" })).slice(4),
+    );
+    assert.match(await put({ headers: { authorization: token } }), /^200/);
+    for (const other of [
+      issueFor(secretFile(), "root"),
+      issueFor(file, "root", "peer"),
+      issueFor(file, "root", "client", 1_000),
+    ])
+      assert.equal(await put(await other), "rejected");
+  });
+
+  it("admits only members on the peer port", async () => {
+    const members = (pems = {}) => send("/members", { ...pems, port: peerPort, rejectUnauthorized: false });
+    assert.match(await members(await issueFor(file, "member", "peer")), /^200/);
+    assert.deepEqual(
+      [await members(await issueFor(file, "root")), await members()],
+      ["rejected", "rejected"],
+    );
+  });
+
+  it("shows its state only to users, and keeps authentication enabled", async () => {
+    const check = (body: object) => send("/etclitepb.Explore/CheckCluster", {}, body);
+    assert.match(await check({}), /user name is empty/);
+    assert.match(await check({ name: "app", password: "wrong" }), /authentication failed/);
+    assert.match(await check({ name: "app", password: "word" }), /^200/);
+    assert.match(await send("/debug/vars"), /^403/);
+    assert.match((await asRoot("auth", "disable")).err, /cannot be disabled/);
+  });
+
+  it("lists an unusable secret as a problem until it is replaced", async () => {
+    const [text, rootPems] = [readFileSync(file, "utf8"), await issueFor(file, "root")];
+    const flags = Object.entries({ cacert: rootPems.ca[0], cert: rootPems.cert, key: rootPems.key }).map(
+      ([flag, pem]) => `--${flag}=${secretFile(pem)}`,
+    );
+    const status = () => ctl([`--endpoints=https://127.0.0.1:${clientPort}`, ...flags, "status", "-w=json"]);
+    writeFileSync(file, text.slice(0, 30));
+    const failed = await status();
+    writeFileSync(file, text);
+    assert.equal(failed.status, 1);
+    assert.match(failed.out, /"kind":"certificate"[^}]*truncated/);
+    assert.doesNotMatch((await status()).out, /"certificate"/);
+  });
+});
