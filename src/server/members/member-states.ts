@@ -29,13 +29,22 @@ export interface MemberStatesOptions {
 export function withAllProblems(states: readonly MemberState[]): (MemberState & { problems: Problem[] })[] {
   const names = new Map(states.map(({ member }) => [formatId(member.id), member.name]));
   const named = (text: string) => text.replace(/member (\w+)/g, (all, id) => names.get(id) || all);
+  // A member that is down is one problem, not one for each of its peers.
+  const silent = states
+    .filter(({ status, problem }) => !status && problem)
+    .map(({ member }) => formatId(member.id));
+  const isOwn = ({ kind, text }: Problem) =>
+    kind !== "peer" || !silent.some((id) => text.includes(`member ${id}`));
   return states.map(({ problems = [], ...state }) => {
     const { status, problem: text } = state;
     const all =
       problems.length === 0 && text
         ? [problemOf({ kind: status ? "replication" : "no-response", text })]
         : problems;
-    return { ...state, problems: all.map((problem) => ({ ...problem, text: named(problem.text) })) };
+    return {
+      ...state,
+      problems: all.filter(isOwn).map((problem) => ({ ...problem, text: named(problem.text) })),
+    };
   });
 }
 
@@ -61,6 +70,8 @@ export function riskOf(
   if (behind)
     return `${behind.member.name} is still catching up, so stopping another member may stop writes.`;
   if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
+  if (impaired.length > 0 && quorum === "shared log")
+    return "One member is enough to serve all requests, but keep one without a problem running.";
   if (impaired.length > 0) return "One more failure or a restart may stop writes.";
   if (voters.length >= (quorum === "majority" ? 3 : 2)) return "";
   return "The cluster needs each of its voters: it tolerates a failure only with three, or with two and a witness.";

@@ -81,7 +81,9 @@ function summarize(replies: readonly Reply[]) {
     const { ID, name, isLearner, clientURLs } = seen.member!;
     // A member that its peers cannot reach may have responded to this client.
     const reports = related.flatMap((state) => state.members);
-    const { status, problems } = reports.find((one) => one.member!.ID === ID && one.status) ?? seen;
+    const direct = seen.status ? undefined : reports.find((one) => one.member!.ID === ID && one.status);
+    const { status } = direct ?? seen;
+    const problems = [...seen.problems, ...(direct?.problems ?? [])];
     const leader = status?.header ? status.leader : best!.leader;
     return {
       name: name || ID.toString(16),
