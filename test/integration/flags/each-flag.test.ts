@@ -14,6 +14,7 @@ import { loadValid, warnings } from "../../../src/config/testing/load.ts";
 import { type MemberOptions, startMember } from "../../../src/embed/member.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
+import { generateSecret } from "../../../src/transport/tls/cluster-secret.ts";
 
 /** Flags that need other servers or make the server exit immediately, with the test that covers each. */
 const elsewhere: Readonly<Record<string, string>> = {
@@ -61,6 +62,7 @@ const values: Readonly<Record<string, string>> = {
   "max-concurrent-streams": "50",
   "auth-token": "some-secret-token",
   "bcrypt-cost": "4",
+  "cluster-secret-file": "@/secret",
   "root-password-file": "@/password",
   "log-outputs": "stdout",
   "log-level": "debug",
@@ -136,6 +138,7 @@ describe("a server with one flag", () => {
     const { cert, key } = await authority.issue({ organization: "server", ips: ["127.0.0.1"] });
     const files = { "server.crt": cert, "server.key": key, "ca.crt": authority.cert, password: "secret" };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
+    writeFileSync(join(dir, "secret"), generateSecret(), { mode: 0o600 });
     writeFileSync(join(dir, "revoked.crl"), await authority.revoke([]));
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
