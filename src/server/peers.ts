@@ -42,7 +42,7 @@ export interface PeerQueries {
   /** Rejects if the member is unreachable. */
   versions(member: Member): Promise<MemberVersions>;
   /** Fetches a member's status report. Rejects if it is unreachable. */
-  report(member: Member): Promise<MemberReport>;
+  report(member: Member, reconnects?: boolean): Promise<MemberReport>;
   /** Fetches a member's audit records for `revisions`. Rejects if it is unreachable. */
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
   /** Resolves when `member` has completed `task`. Rejects with its EtcdError, or with another error if it is unreachable. */

@@ -4,7 +4,7 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId, Revision } from "../../lib/ids.ts";
-import { riskOf, withAllProblems } from "../../server/members/member-states.ts";
+import { type MemberState, riskOf, withAllProblems } from "../../server/members/member-states.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
@@ -184,7 +184,11 @@ export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
 
 function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages("ClusterStateRequest", "ClusterStateResponse", async ({ alone }, call) =>
-    clusterStateOf(server, alone, (await callerOf(server, call))?.username),
+    clusterStateOf(
+      server,
+      alone ? undefined : { states: await server.memberStates.all() },
+      (await callerOf(server, call))?.username,
+    ),
   );
 }
 
@@ -203,13 +207,18 @@ export const checkClusterMethod: RpcMethod<MaintenanceSource> = {
         if (!server.auth.state.user(user)) throw errors.permissionDenied();
       }
       await server.log.witness?.inspect();
-      return clusterStateOf(server, false, user);
+      return clusterStateOf(server, await server.memberStates.check(server.clock), user);
     }),
 };
 
-async function clusterStateOf(server: MaintenanceSource, alone: boolean, user = "") {
+function clusterStateOf(
+  server: MaintenanceSource,
+  polled: { states: MemberState[]; index?: bigint } | undefined,
+  user = "",
+) {
   const { log, memberStates } = server;
-  const states = withAllProblems(alone ? memberStates.localOnly() : await memberStates.all());
+  const states = withAllProblems(polled?.states ?? memberStates.localOnly());
+  const quorum = log.dependency ? "shared log" : log.witness?.status.witnessId ? "witness" : "majority";
   return {
     header: responseHeader(server),
     authEnabled: server.auth.enabled,
@@ -218,12 +227,7 @@ async function clusterStateOf(server: MaintenanceSource, alone: boolean, user = 
     members: states.map(({ member, ...state }) => ({ member: memberMessage(member), ...state })),
     alarms: [...server.status.alarms()],
     user,
-    risk: alone
-      ? ""
-      : riskOf(
-          states,
-          log.dependency ? "shared log" : log.witness?.status.witnessId ? "witness" : "majority",
-        ),
+    risk: polled ? riskOf(states, quorum, polled.index) : "",
   };
 }
 

@@ -211,8 +211,8 @@ export class PeerTransport implements Peers {
     return fetchVersions(this.#routed(member), this.#requestOptions);
   }
 
-  report(member: Member): Promise<MemberReport> {
-    return fetchReport(this.#routed(member), this.#requestOptions);
+  report(member: Member, reconnects?: boolean): Promise<MemberReport> {
+    return fetchReport(this.#routed(member), this.#requestOptions, reconnects);
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {

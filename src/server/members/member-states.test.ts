@@ -4,7 +4,7 @@ import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { MemberReport } from "./member-report.ts";
-import { MemberStates } from "./member-states.ts";
+import { MemberStates, riskOf, withAllProblems } from "./member-states.ts";
 
 const members: Member[] = [1n, 2n, 3n].map((id) => ({
   id: id as MemberId,
@@ -47,5 +47,23 @@ describe("MemberStates", () => {
     );
     await states.all();
     assert.equal(queried.length, 4);
+  });
+});
+
+describe("the risk of stopping a member", () => {
+  const riskWith = (third: object) => {
+    const current = { header: {}, leader: 1n, raftIndex: 20n, raftAppliedIndex: 20n };
+    const states = [current, current, { ...current, ...third }].map((status, at) => ({
+      member: { id: BigInt(at), name: `m${at}` },
+      status,
+      problem: "",
+    }));
+    return riskOf(withAllProblems(states as never), "majority", 20n);
+  };
+
+  it("exists unless every voter is known to be current", () => {
+    assert.equal(riskWith({}), "");
+    assert.match(riskWith({ raftAppliedIndex: 19n }), /m2 is still catching up/);
+    assert.match(riskWith({ header: undefined }), /m2 is etcd/);
   });
 });

@@ -4,6 +4,7 @@
  */
 
 import { messageOf } from "../../lib/caught.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { type Problem, problemOf } from "../../lib/problems.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -48,31 +49,40 @@ export function withAllProblems(states: readonly MemberState[]): (MemberState & 
   });
 }
 
-/** The reports are not simultaneous, so a smaller difference proves nothing. */
+/** Reports are not simultaneous, so in one round a smaller difference proves nothing. */
 const lagEntriesMax = 5_000n;
+/** How long a check waits for the voters to apply what was committed when it began. */
+const [catchUpRounds, catchUpRoundMs] = [4, 300];
+
+const commitIndexOf = (states: readonly MemberState[]): bigint =>
+  states.reduce((max, { status }) => ((status?.raftIndex ?? 0n) > max ? status!.raftIndex! : max), 0n);
+
+const voterBehind = (states: readonly MemberState[], index: bigint): MemberState | undefined =>
+  states.find(
+    ({ member, status }) => !member.isLearner && status?.header && (status.raftAppliedIndex ?? 0n) < index,
+  );
 
 /** Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to keep. */
 export function riskOf(
   states: ReturnType<typeof withAllProblems>,
   quorum: "majority" | "witness" | "shared log",
+  index = commitIndexOf(states) - lagEntriesMax,
 ): string {
   if (states.length === 1) return "";
   const voters = states.filter(({ member }) => !member.isLearner);
-  const isBehind = ({ status }: MemberState) =>
-    status?.header !== undefined &&
-    states.some((other) => (other.status?.raftIndex ?? 0n) - (status.raftIndex ?? 0n) > lagEntriesMax);
-  const impaired = voters.filter(
-    (state) =>
-      isBehind(state) ||
-      state.problems.some(({ kind, isCritical }) => isCritical || kind === "peer" || kind === "witness"),
+  const impaired = voters.filter((state) =>
+    state.problems.some(({ kind, isCritical }) => isCritical || kind === "peer" || kind === "witness"),
   );
-  const [behind] = impaired.filter(isBehind);
+  if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
+  const behind = voterBehind(states, index);
   if (behind)
     return `${behind.member.name} is still catching up, so stopping another member may stop writes.`;
-  if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
   if (impaired.length > 0 && quorum === "shared log")
     return "One member is enough to serve all requests, but keep one without a problem running.";
   if (impaired.length > 0) return "One more failure or a restart may stop writes.";
+  const etcd = voters.find(({ status }) => status?.header === undefined);
+  if (etcd)
+    return `${etcd.member.name} is etcd, which reports no state to its peers: use \`endpoint health --cluster\`.`;
   if (voters.length >= (quorum === "majority" ? 3 : 2)) return "";
   return "The cluster needs each of its voters: it tolerates a failure only with three, or with two and a witness.";
 }
@@ -94,8 +104,20 @@ export class MemberStates {
       .map((member) => (member.id === cluster.localId ? { member, ...own() } : { member, problem: "" }));
   }
 
-  async all(): Promise<MemberState[]> {
-    this.#pendingReports ??= this.#fetchReports().finally(() => {
+  /** Waits briefly for the voters to apply `index`. New connections prove that the members still accept each other's certificates. */
+  async check(clock: Pick<Clock, "after">): Promise<{ states: MemberState[]; index: bigint }> {
+    let states = await this.all(true);
+    const index = commitIndexOf(states);
+    const mayCatchUp = () => voterBehind(states, index) && states.every(({ status }) => status);
+    for (let round = 0; round < catchUpRounds && mayCatchUp(); round++) {
+      await new Promise<void>((resolve) => clock.after(catchUpRoundMs, resolve));
+      states = await this.all();
+    }
+    return { states, index };
+  }
+
+  async all(reconnects = false): Promise<MemberState[]> {
+    this.#pendingReports ??= this.#fetchReports(reconnects).finally(() => {
       this.#pendingReports = undefined;
     });
     const reports = await this.#pendingReports;
@@ -113,11 +135,11 @@ export class MemberStates {
     return currentLines(results.map((result) => (result.status === "fulfilled" ? result.value : [])));
   }
 
-  async #fetchReports(): Promise<ReadonlyMap<MemberId, MemberReport>> {
+  async #fetchReports(reconnects: boolean): Promise<ReadonlyMap<MemberId, MemberReport>> {
     const { cluster, peers } = this.#options;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     const reportOf = (member: Member) =>
-      peers.report(member).catch((error: unknown): MemberReport => {
+      peers.report(member, reconnects).catch((error: unknown): MemberReport => {
         return { problem: `does not respond: ${messageOf(error)}` };
       });
     return new Map(

@@ -17,6 +17,8 @@ export interface WaitOptions {
   readonly timeoutMs: number;
   /** A longer body is an error. */
   readonly maxBodyBytes: number;
+  /** Uses a new connection. */
+  readonly reconnects?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -49,6 +51,7 @@ export class HttpClient {
   /** Sends a small request and buffers the complete response. */
   async request(url: EtcdUrl, request: ClientRequest, options: WaitOptions): Promise<ClientResponse> {
     const deadlineMs = this.#options.clock.monotonicMs() + options.timeoutMs;
+    if (options.reconnects) this.forget(url);
     for (;;) {
       const kept = this.#takeIdle(url);
       const connection = kept ?? (await this.#connect(url, options.signal));

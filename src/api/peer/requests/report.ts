@@ -19,9 +19,14 @@ const timeoutMs = 2_000;
  * Fetches a member's report. etcd lacks this endpoint, so the report of an etcd member contains only its
  * version. Rejects if the member does not respond. With the ID `noMember`, any member at its URLs may.
  */
-export async function fetchReport(member: Member, options: RequestOptions): Promise<MemberReport> {
+export async function fetchReport(
+  member: Member,
+  options: RequestOptions,
+  reconnects = false,
+): Promise<MemberReport> {
   const request = { method: "GET", path: reportPath, headers: {} };
-  const wait = { timeoutMs, maxBodyBytes: responseBytesMax };
+  // The handshakes take two more round trips.
+  const wait = { reconnects, timeoutMs: (reconnects ? 3 : 1) * timeoutMs, maxBodyBytes: responseBytesMax };
   return atFirstUrl(member.peerUrls, async (url) => {
     const response = await options.client.request(parseEtcdUrl(url), request, wait);
     if (response.status === 404) {

@@ -59,9 +59,7 @@ async function ask(endpoint: string, { user, ...options }: ClientOptions, timeou
     if (hasReason(error, "userEmpty"))
       throw new Exit(ExitCode.error, `${message}: set --user, or --cert and --key`);
     const other =
-      code === GrpcCode.unimplemented
-        ? "not a current etclite server: omit it from --endpoints, or use `endpoint status`"
-        : message;
+      code === GrpcCode.unimplemented ? "not a current etclite server: use `endpoint health`" : message;
     return { endpoint, error: (await diagnosis)?.text ?? other };
   } finally {
     client.close();
@@ -83,7 +81,8 @@ function summarize(replies: readonly Reply[]) {
     const reports = related.flatMap((state) => state.members);
     const direct = seen.status ? undefined : reports.find((one) => one.member!.ID === ID && one.status);
     const { status } = direct ?? seen;
-    const problems = [...seen.problems, ...(direct?.problems ?? [])];
+    const unseen = reports.find((one) => one.member!.ID === ID && !one.status);
+    const problems = [...seen.problems, ...((seen.status ? unseen : direct)?.problems ?? [])];
     const leader = status?.header ? status.leader : best!.leader;
     return {
       name: name || ID.toString(16),
@@ -119,6 +118,7 @@ function summarize(replies: readonly Reply[]) {
   const spare = members.length === 1 ? "This is the only member." : "Any one member may stop.";
   return {
     ok: count === 0 && risk === "",
+    mayStopOne: risk === "" && members.length > 1,
     verdict: `${found} ${risk || (count === 0 ? spare : "The quorum is not at risk.")}`,
     members,
     failedEndpoints,
@@ -148,6 +148,9 @@ function describe(
       `Remedy: ${remedy}`,
     ]),
     failedEndpoints.map(({ endpoint, error }) => `${endpoint}: ${error}`),
+    failedEndpoints.length > 0 && members.every(({ role }) => role !== "no response") && members.length > 0
+      ? ["If a member has moved or left, update --endpoints or the context in ~/.config/etclite/ctl.yaml."]
+      : [],
     ok ? [verdict] : [],
   ].map((lines) => lines.flatMap((line) => wrapped(line, width)));
   const table = rows.map((row) => row.map(pad).join("  ").trimEnd());

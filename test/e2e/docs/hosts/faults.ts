@@ -84,6 +84,14 @@ export const faults: Record<string, (site: Site) => Promise<void>> = {
     "--backup-to /mnt/backup",
   ),
 
+  async "a host has another secret, but is still connected"(site) {
+    const [first, , third] = await site.start();
+    await third.must("etclite utl secret > /etc/etclite/cluster-secret");
+    const { status, stdout } = await first.run("etclite ctl status --endpoints 10.0.0.1:2379");
+    assert.equal(status, 1);
+    assert.match(stdout, /node3: .*another cluster secret/);
+  },
+
   async "the quorum is lost"(site) {
     const [, ...others] = await site.start();
     const run = (script: string) => () => Promise.all(others.map((host) => host.must(script)));
