@@ -24,6 +24,7 @@ import { passwordBytesMax } from "../server/auth/password-queue.ts";
 import { rootName } from "../state/auth/caller.ts";
 
 const retryMs = 500;
+const randomPassword = (): string => randomBytes(18).toString("base64url");
 
 const recreateRootHint =
   "Remove it with `etcdctl user delete root`, through another member or after starting without this flag; then restart with the flag, " +
@@ -37,6 +38,8 @@ export interface RootPasswordOptions {
   readonly isTerminal: boolean;
   /** The file that receives the generated password if stderr is not a terminal. */
   readonly file: string;
+  /** Root has a certificate, so nobody needs the generated password. On a stolen disk, it would outlast a rotation. */
+  readonly discards?: boolean;
   /** The operator's chosen password. If undefined, one is generated. */
   readonly given?: string | undefined;
 }
@@ -48,7 +51,7 @@ export interface RootPasswordOptions {
 export async function enableAuthorization(
   server: EnablingServer,
   logger: Logger,
-  { isTerminal, file, given }: RootPasswordOptions,
+  { isTerminal, file, given, discards }: RootPasswordOptions,
 ): Promise<void> {
   const log = logger.at("auth");
   if (given !== undefined) {
@@ -62,11 +65,13 @@ export async function enableAuthorization(
     if (!isCreated) void warnOnMismatch(server, given, log);
     return;
   }
+  if (discards)
+    return retryUntilEnabled(server, randomPassword, () => log.info("created the root user"), log);
   let password: string | undefined;
   let isDelivered = false;
   const newPassword = async (): Promise<string> => {
     // Reuse the password across attempts, because an attempt that failed may still have been committed.
-    password ??= randomBytes(18).toString("base64url");
+    password ??= randomPassword();
     // Write the file first: a crash must not leave a root user with an unknown password.
     if (!isTerminal) await write(file, `${password}\n`);
     return password;

@@ -50,7 +50,7 @@ import type { SharedStart } from "./shared-host.ts";
 import type { SharedServer } from "./shared-server.ts";
 import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
-import { openTls, type ServerTls } from "./tls.ts";
+import { isSecure, openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 import { etcliteVersion } from "./version.ts";
 import { openClaimFile, openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
@@ -254,11 +254,9 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     await server.start();
     await server.log.joined;
     if (config.enableAuthorization) {
-      await enableAuthorization(server, logger, {
-        isTerminal: isatty(2),
-        file: data.passwordFile,
-        given: rootPassword,
-      });
+      const discards = config.clusterSecretFile !== "" && config.listenClientUrls.some(isSecure);
+      const password = { isTerminal: isatty(2), file: data.passwordFile, given: rootPassword, discards };
+      await enableAuthorization(server, logger, password);
     }
     health.set(!shutdown.hasBegun);
     // A failure only leaves free pages in the database.

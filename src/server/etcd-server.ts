@@ -417,7 +417,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   #statusChanged(): void {
     this.#isLearner = this.cluster.isLearner;
-    this.servesAll = !this.#isLearner && this.hasLeader && this.auth.isStarted;
+    this.servesAll = !this.#isLearner && this.hasLeader && this.auth.isStarted && !this.auth.isMandatory;
     if (!this.isLeader) this.leases.demote();
     this.#leaderCalls.leaderChanged();
   }

@@ -1,9 +1,17 @@
 /** The implementations of commands.ts. Each rejects with a message for the operator. */
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { chmod, chown, rename, rm } from "node:fs/promises";
+import { basename, dirname, resolve } from "node:path";
 import { parse } from "yaml";
-import { generateSecret, issueFromSecret, readSecrets } from "../../transport/tls/cluster-secret.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import {
+  decodeSecret,
+  encodeSecret,
+  generateSecret,
+  issueFromSecret,
+  readSecrets,
+} from "../../transport/tls/cluster-secret.ts";
 import { lastMs, plausibleFromMs } from "../../transport/tls/issue.ts";
 import { readPair } from "../../transport/tls/load-material.ts";
 import { processIo } from "../etcdctl/io.ts";
@@ -79,12 +87,15 @@ async function readWitnessFiles(dir: string): Promise<Record<string, string>> {
   };
 }
 
-export async function join(call: CommandCall): Promise<void> {
+async function readHidden(what: string): Promise<string> {
   const io = processIo();
-  const text = process.stdin.isTTY
-    ? await io.promptSecret("Join token (not shown): ")
+  return process.stdin.isTTY
+    ? io.promptSecret(`${what} (not shown): `)
     : Buffer.from(await io.readAll()).toString();
-  await configureHost(decodeJoinToken(text), call);
+}
+
+export async function join(call: CommandCall): Promise<void> {
+  await configureHost(decodeJoinToken(await readHidden("Join token")), call);
 }
 
 export async function joinToken(call: CommandCall): Promise<void> {
@@ -142,4 +153,32 @@ export async function cert(call: CommandCall): Promise<void> {
 
 export async function secret({ output }: CommandCall): Promise<void> {
   output.out(generateSecret());
+}
+
+/** A step changes nothing if it is repeated, and is rejected before the previous one. */
+export async function rotate(call: CommandCall): Promise<void> {
+  const [step, path] = [call.args[0], String(readSettings(call)["cluster-secret-file"])];
+  const lines = (await readSecrets(path)).map(encodeSecret);
+  const given = decodeSecret(await readHidden("New secret"));
+  if (!given) throw new Error("expected the output of `etclite utl secret` on standard input");
+  const next = encodeSecret(given);
+  const missed =
+    step === "trust"
+      ? ""
+      : !lines.includes(next)
+        ? "trust"
+        : step === "finish" && lines[0] !== next && "sign";
+  if (missed)
+    throw new Error(`first run \`etclite utl rotate-secret ${missed}\` with this secret on every host`);
+  const kept = [
+    ...new Set(step === "trust" ? [...lines, next] : step === "sign" ? [next, ...lines] : [next]),
+  ];
+  const [file, { uid, gid, mode }] = [realpathSync(path), statSync(path)];
+  await rm(`${file}.new`, { force: true });
+  await createFiles(dirname(file), [{ name: `${basename(file)}.new`, text: kept.join("") }], "try again");
+  await chown(`${file}.new`, uid, process.getuid?.() === 0 ? gid : -1);
+  await chmod(`${file}.new`, mode);
+  await rename(`${file}.new`, file);
+  await nodeDisk.syncDir(dirname(file));
+  call.output.out(`The new secret is number ${kept.indexOf(next) + 1} of ${kept.length} in ${path}.\n`);
 }

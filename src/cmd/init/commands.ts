@@ -83,6 +83,14 @@ const secretCommands: readonly Command[] = [
     flags: [configFile],
     run: action("joinToken"),
   },
+  {
+    use: "rotate-secret <trust|sign|finish>",
+    short: "Performs one step of the rotation to the cluster secret on standard input",
+    checkArgs: (args) =>
+      /^(trust|sign|finish)$/.test(args.join()) ? undefined : "expected one of trust, sign and finish",
+    flags: [configFile],
+    run: action("rotate"),
+  },
   { use: "secret", short: "Prints a new secret for --cluster-secret-file", run: action("secret") },
 ];
 

@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
-import { open, readFile, rm } from "node:fs/promises";
+import { chmod, open, readFile, rm } from "node:fs/promises";
 import { hostname, networkInterfaces } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseDocument, stringify } from "yaml";
@@ -171,7 +171,9 @@ export async function createFiles(
     throw new Error(
       `refusing to overwrite ${others.join(", ")}: move aside what is no longer in use, or ${remedy}`,
     );
+  const isNew = !existsSync(dir);
   await nodeDisk.makeDir(dir);
+  if (isNew) await chmod(dir, 0o755);
   const created: string[] = [];
   try {
     for (const { name, text, isPublic } of files.filter((file) => !existing.includes(file))) {

@@ -24,7 +24,7 @@ export interface AuthenticationOptions {
   readonly fingerprint: (token: string) => string;
   /** `enable-authorization`: serve no client until authentication has been enabled for the first time. */
   readonly startsEnabled?: boolean;
-  /** `cluster-secret-file`: nothing else keeps out a client without a certificate, so AuthDisable is rejected. */
+  /** `cluster-secret-file`: nothing else keeps out a client without a certificate, so AuthDisable is rejected, and no call is served after one through another member. */
   readonly isMandatory?: boolean;
   /**
    * Neither client certificates nor externally issued tokens are accepted, so a user without a password
@@ -93,7 +93,7 @@ export class Authentication {
 
   /** True while clients must be rejected because authentication is about to be enabled. */
   get isPendingEnable(): boolean {
-    return !this.isStarted && !this.state.enabled;
+    return (!this.isStarted || this.isMandatory) && !this.state.enabled;
   }
 
   get isMandatory(): boolean {
@@ -145,6 +145,8 @@ export class Authentication {
 
   #identifyByName(commonName: string | undefined): Caller | undefined {
     if (commonName === undefined || !this.#options.trustCertificates) return undefined;
+    // etcd accepts any name for calls that need no permission. Here, deleting the user must revoke the certificate.
+    if (this.isMandatory && !this.state.user(commonName)) return undefined;
     return { username: commonName, authRevision: this.state.revision };
   }
 

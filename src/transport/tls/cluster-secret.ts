@@ -23,7 +23,13 @@ export function decodeChecked(prefix: string, text: string): Uint8Array | undefi
 }
 
 /** Returns a line of a secret file, with its newline. */
-export const generateSecret = (): string => `${encodeChecked(secretPrefix, randomBytes(secretBytes))}\n`;
+export const encodeSecret = (secret: Uint8Array): string => `${encodeChecked(secretPrefix, secret)}\n`;
+export const generateSecret = (): string => encodeSecret(randomBytes(secretBytes));
+
+export function decodeSecret(line: string): Uint8Array | undefined {
+  const secret = decodeChecked(secretPrefix, line.trim());
+  return secret?.length === secretBytes ? secret : undefined;
+}
 
 /**
  * Returns at least one secret. The first one signs, and all are trusted.
@@ -44,8 +50,8 @@ export async function readSecrets(path: string): Promise<Uint8Array[]> {
     );
   const secrets = text.split("\n").flatMap((line, at) => {
     if (/^\s*(#|$)/.test(line)) return [];
-    const secret = decodeChecked(secretPrefix, line.trim());
-    if (secret?.length === secretBytes) return [secret];
+    const secret = decodeSecret(line);
+    if (secret) return [secret];
     throw invalid(
       `is truncated or altered in line ${at + 1}, or \`etclite utl secret\` did not generate it: ${copy}`,
     );

@@ -149,6 +149,10 @@ describe("a member with a cluster secret", () => {
     const app = await issueFor(file, "app");
     assert.match(await put(app), /^200/);
     assert.match(await put(app, "/other"), /permission denied/);
+    assert.match(
+      await send("/v3/lease/grant", await issueFor(file, "deleted"), { TTL: 5 }),
+      /user name is empty/,
+    );
     assert.match(await put(), /user name is empty/);
     assert.match(await put({ ...app, headers: { origin: "https://other.example" } }), /user name is empty/);
     const { token } = JSON.parse(
@@ -177,6 +181,7 @@ describe("a member with a cluster secret", () => {
     assert.match(await check({}), /user name is empty/);
     assert.match(await check({ name: "app", password: "wrong" }), /authentication failed/);
     assert.match(await check({ name: "app", password: "word" }), /^200/);
+    assert.doesNotMatch(readdirSync(join(root, "server"), { recursive: true }).join(), /root-password/);
     assert.match(await send("/debug/vars"), /^403/);
     assert.match((await asRoot("auth", "disable")).err, /cannot be disabled/);
   });

@@ -131,14 +131,13 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
     let dir = "app";
     const ctl = () => `etcdctl ${endpoints("https")} ${files(dir)}`;
     const failures = await site.underWrites(first, ctl, async () => {
-      await site.each(
-        `cat > new-secret\n${tls.take("cat new-secret")}${ready}`,
-        await first.must("etclite utl secret"),
-      );
+      const secret = await first.must("etclite utl secret");
+      assert.match((await first.run(tls.take("secret finish"), secret)).stderr, /first run .*trust/);
+      await site.each(tls.take("secret trust") + ready, secret);
       await first.must(tls.take("--signer"));
       dir = "app-new";
-      await site.each(`${ready}\n${tls.take("2G")}`);
-      await site.each(tls.take("sed -i 2d"));
+      await site.each(tls.take("secret sign") + ready, secret);
+      await site.each(tls.take("secret finish"), secret);
     });
     assert.doesNotMatch(failures.join(), /certificate/);
     assert.notEqual((await first.run(`etcdctl ${files("app")} --cacert app-new/ca.crt get /app/`)).status, 0);

@@ -190,7 +190,7 @@ export const guides: readonly Document[] = [
     workDir: "empty",
     script: tls,
     notRun: Object.fromEntries(
-      ["cat new-secret", "--signer", "2G", "sed -i 2d"].map((excerpt) => [
+      ["secret trust", "--signer", "secret sign", "secret finish"].map((excerpt) => [
         excerpt,
         "the hosts suite runs it",
       ]),
