@@ -44,6 +44,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit." }
+      - alert: AuditLogLinesDropped
+        expr: increase(etclite_audit_log_dropped_lines_total[15m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} dropped audit log lines because the disk is full or too slow." }
       - alert: BackupTargetShared
         expr: increase(etclite_backup_other_writers_total[1d]) > 0
         labels: { severity: warning }

@@ -76,13 +76,7 @@ export function openAudit(
     "Total number of audit log lines, including dropped lines.",
     () => log.lines,
   );
-  let seen = { lines: 0, atMs: -Infinity };
-  problems?.observe(() => {
-    if (changes.droppedLines > seen.lines) seen = { lines: changes.droppedLines, atMs: performance.now() };
-    return performance.now() - seen.atMs < 600_000
-      ? [{ kind: "audit-log", text: `has dropped ${seen.lines} audit records` }]
-      : [];
-  });
+  problems?.observeCount("audit-log", () => changes.droppedLines, "drops audit records");
   metrics.observed(
     "counter",
     "etclite_audit_log_dropped_lines_total",

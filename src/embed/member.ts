@@ -243,7 +243,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   // Clients of a removed member must fail over immediately.
   void server.removed.then(() => ports.stop(removedGraceMs));
   fillInPorts(clientUrls, ports.clientPorts);
-  registerTransportMetrics(metrics, ports.clients);
+  registerTransportMetrics(metrics, ports.clients, logger.problems);
   await peerPort?.open(server, backups?.checkpoint);
   const background = startBackground({ ...startup, server, tls, monitor });
   shutdown.defer(() => background.stop());

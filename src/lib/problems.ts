@@ -31,7 +31,9 @@ export const problemKinds = {
   ),
   restore: warning("run `etclite utl backups --verify`; see docs/operations/backup.md"),
   "audit-log": warning("free space on the disk of the audit log, or use a faster one"),
-  memory: warning("raise --memory-limit, or reduce the load"),
+  memory: warning(
+    "raise --memory-limit or the limit of open files, or reduce the load; see docs/operations/memory.md",
+  ),
 } as const;
 
 export type ProblemKind = keyof typeof problemKinds;
@@ -44,8 +46,6 @@ export interface Fault {
   readonly text: string | undefined;
   /** Replaces the remedy of the kind. */
   readonly remedy?: string | undefined;
-  /** For a fault whose end cannot be observed: how long it is listed after its last occurrence. */
-  readonly forMs?: number;
 }
 
 export interface Problem {
@@ -71,7 +71,7 @@ export const problemOf = ({ kind, text = "", remedy }: Fault, ageMs = 0): Proble
 
 export class Problems {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #reported = new Map<string, { readonly fault: Fault; readonly untilMs: number }>();
+  readonly #reported = new Map<string, Fault>();
   readonly #sources: (() => readonly Fault[])[] = [];
   readonly #sinceMs = new Map<string, number>();
 
@@ -84,7 +84,7 @@ export class Problems {
     const [key, nowMs] = [keyOf(fault), this.#clock.monotonicMs()];
     if (fault.text === undefined) this.#reported.delete(key);
     else {
-      this.#reported.set(key, { fault, untilMs: nowMs + (fault.forMs ?? Infinity) });
+      this.#reported.set(key, fault);
       if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, nowMs);
     }
   }
@@ -94,15 +94,22 @@ export class Problems {
     this.#sources.push(source);
   }
 
+  /** For a fault whose end cannot be observed: lists it until `count` has not grown for a minute. */
+  observeCount(kind: ProblemKind, count: () => number, text: string): void {
+    let last = { count: 0, atMs: -Infinity };
+    this.observe(() => {
+      const nowMs = this.#clock.monotonicMs();
+      if (count() > last.count) last = { count: count(), atMs: nowMs };
+      return nowMs - last.atMs < 60_000 ? [{ kind, text: `${text} (${last.count} since its start)` }] : [];
+    });
+  }
+
   /** The critical problems are first. */
   list(): Problem[] {
     const nowMs = this.#clock.monotonicMs();
     const observed = this.#sources.flatMap((source) => source()).filter(({ text }) => text !== undefined);
     const current = new Map(observed.map((fault) => [keyOf(fault), fault]));
-    for (const [key, { fault, untilMs }] of this.#reported) {
-      if (nowMs < untilMs) current.set(key, fault);
-      else this.#reported.delete(key);
-    }
+    for (const [key, fault] of this.#reported) current.set(key, fault);
     for (const key of this.#sinceMs.keys()) if (!current.has(key)) this.#sinceMs.delete(key);
     for (const key of current.keys()) if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, nowMs);
     return [...current]

@@ -3,10 +3,15 @@
 import { codeNames } from "../../codec/errors/table.ts";
 import { methodsOf } from "../../codec/services.ts";
 import type { Labels, Metrics } from "../../lib/metrics.ts";
+import type { Problems } from "../../lib/problems.ts";
 import type { RpcServer as TransportServer } from "../../transport/rpc-server.ts";
 import { services } from "./services.ts";
 
-export function registerTransportMetrics(metrics: Metrics, transport: TransportServer): void {
+export function registerTransportMetrics(
+  metrics: Metrics,
+  transport: TransportServer,
+  problems?: Problems,
+): void {
   const bytes = (direction: "received" | "sent", read: () => number) => {
     const name = `etcd_network_client_grpc_${direction}_bytes_total`;
     metrics.observed("counter", name, `The total number of bytes ${direction} to grpc clients.`, read);
@@ -35,6 +40,8 @@ export function registerTransportMetrics(metrics: Metrics, transport: TransportS
     "Calls and watchers rejected, and connections closed, at a limit.",
     () => byKind(rejections),
   );
+  const rejected = () => rejections.call + rejections.watcher + rejections.connection;
+  problems?.observeCount("memory", rejected, "rejects clients at its limits");
   countCalls(metrics, transport);
 }
 
