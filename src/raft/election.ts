@@ -42,6 +42,35 @@ export function hup(raft: Raft, kind: CampaignKind): void {
   campaign(raft, kind === "election" && raft.tracker.witness !== undefined ? "preElection" : kind);
 }
 
+/**
+ * Whether a pre-vote before the election timeout is harmless: it then succeeds only if a majority has lost the leader. In a pair, the
+ * witness would grant it to one follower alone.
+ */
+const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
+  config.preVote && config.checkQuorum && promotable && tracker.witness === undefined;
+
+/** Acts as if the election timeout had passed. The leader's next message undoes that. */
+export function suspectLeader(raft: Raft): void {
+  if (raft.role !== "follower" || !mayCampaignEarly(raft)) return;
+  raft.electionElapsed = raft.config.electionTicks;
+  hup(raft, "preElection");
+}
+
+/** Orders members that have lost their leader together, so that they neither split the vote nor wait for another timeout. */
+export function orderPreCandidates(raft: Raft, { from, term, logTerm, index }: Message): void {
+  const { role, log, config } = raft;
+  const hasTimedOut =
+    role === "preCandidate" || (role === "follower" && raft.electionElapsed >= config.electionTicks);
+  if (!hasTimedOut || term !== raft.term + 1 || !mayCampaignEarly(raft)) return;
+  const lead = log.lastTerm - logTerm || log.last - index;
+  if (lead > 0) hup(raft, "preElection");
+  else if (role === "preCandidate" && (lead < 0 || from < raft.id) && raft.yieldedTerm < term) {
+    // The other member may be unable to win, so the timer keeps running, and this happens once.
+    raft.yieldedTerm = term;
+    raft.role = "follower";
+  }
+}
+
 export function hasUnappliedConfChange(raft: Raft): boolean {
   for (const entry of raft.log.committedAfter(Math.max(raft.log.applied, raft.confIndex))) {
     if (entry.type !== EntryType.normal) return true;

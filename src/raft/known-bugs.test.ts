@@ -183,7 +183,9 @@ describe("two surviving members of three", () => {
         ...(nodeClass === undefined ? {} : { nodeClass }),
       });
       cluster.member(1).crash();
-      for (const id of [2, 3]) cluster.core(id).randomizedElectionTicks = 15;
+      // Neither yields, as in every round after the first.
+      for (const id of [2, 3])
+        Object.assign(cluster.core(id), { randomizedElectionTicks: 15, yieldedTerm: Infinity });
       return cluster;
     };
 

@@ -9,6 +9,7 @@ import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
+import { isFenced } from "./fence.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import type { LogRead } from "./log/raft-log.ts";
 import { RaftLog } from "./log/raft-log.ts";
@@ -60,6 +61,11 @@ export class Raft {
   role: Role = "follower";
   /** The leader of `term`, or `noMember` if unknown. */
   leader: MemberId = noMember;
+
+  /** The latest term for which this member has given up its pre-vote in favor of another. */
+  yieldedTerm = 0 as Term;
+  /** The latest term whose leader has offered to fence proposals (fence.ts). */
+  fencingTerm = 0 as Term;
 
   /** Set while this member may lack entries or a vote that it has acknowledged. */
   recovery: Recovery | undefined;
@@ -179,6 +185,7 @@ export class Raft {
   /** Like `forward`, but to a given member, such as the expected next leader. */
   forwardTo(to: MemberId, message: Message): void {
     assert(to !== this.id, "raft: message addressed to self");
+    if (isFenced(message)) return;
     const { type, entries, context } = message;
     const from = message.from === noMember ? this.id : message.from;
     this.messages.push(createMessage({ type, to, entries, context }, from));

@@ -11,7 +11,8 @@ import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
-import { hup } from "./election.ts";
+import { hup, suspectLeader } from "./election.ts";
+import { fenceContext } from "./fence.ts";
 import { receivingFromLeader } from "./follower/follower.ts";
 import { finishLogRead } from "./leader/catch-up.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/leader.ts";
@@ -71,6 +72,10 @@ export class RawNode {
   /** Whether this member leads a term that the witness has granted, and so is a quorum by itself. */
   get isSolo(): boolean {
     return this.raft.tracker.isSolo;
+  }
+  /** Whether the current leader supports fenced proposals (fence.ts). */
+  get canFence(): boolean {
+    return this.raft.role === "leader" || this.raft.fencingTerm === this.raft.term;
   }
   /** The voters that must respond before the recovery can continue. */
   get awaitedVoters(): MemberId[] {
@@ -138,13 +143,15 @@ export class RawNode {
    * Proposes a batch atomically, or returns the reason for rejecting it. The leader sets each entry's term
    * and index immediately, and the same objects appear in `committedEntries` if they commit. A follower
    * forwards the entries, which may then be lost without notice. The caller must not reuse the entries.
+   * @param isFenced Appends them in the current term or never. Requires `canFence`.
    */
-  propose(entries: readonly Entry[]): ProposalRejection | undefined {
+  propose(entries: readonly Entry[], isFenced = false): ProposalRejection | undefined {
     const { raft } = this;
     if (entries.length === 0) return undefined;
     if (raft.role === "leader") return appendProposals(raft, entries);
     if (raft.leader === noMember) return "no leader";
-    raft.forward(createMessage({ type: MessageType.prop, entries }));
+    if (isFenced) raft.send({ type: MessageType.prop, to: raft.leader, entries, context: fenceContext });
+    else raft.forward(createMessage({ type: MessageType.prop, entries }));
     return undefined;
   }
 
@@ -322,6 +329,11 @@ export class RawNode {
   /** Reports that a message to member `id` could not be delivered. */
   reportUnreachable(id: MemberId): void {
     reportUnreachable(this.raft, id);
+  }
+
+  /** Reports that member `id` has closed its connections and refuses new ones. It may be running nevertheless. */
+  reportDown(id: MemberId): void {
+    if (id === this.raft.leader) suspectLeader(this.raft);
   }
 
   /** Reports the outcome of sending a snapshot to member `id`. Must be called for every MsgSnap. */

@@ -12,6 +12,7 @@ import {
   handleVoteRequest,
   hasActiveLeader,
   learnCommit,
+  orderPreCandidates,
   recordPeerCommit,
   rejectVote,
   transferContext,
@@ -42,6 +43,7 @@ export function step(raft: Raft, received: Message): void {
   }
   if (isVoteRequest) {
     handleVoteRequest(raft, message);
+    if (message.type === MessageType.preVote) orderPreCandidates(raft, message);
     return;
   }
   if (isVoteResponse && message.reject && raft.role !== "leader") learnCommit(raft, message);

@@ -17,11 +17,20 @@ import type { InjectedBug } from "./injected-bug.ts";
 /** Grants its vote to every candidate, even several times in one term. */
 class VotesTwice extends RawNode {
   override step(message: Message): void {
+    // Otherwise a term rarely has two candidates.
+    this.raft.yieldedTerm = message.term;
     if (message.type === MessageType.vote && message.term === this.raft.term && this.role === "follower") {
       this.raft.vote = noMember;
       this.raft.leader = noMember;
     }
     super.step(message);
+  }
+}
+
+/** Forwards proposals without their fence, so that one may be appended in a later term after it was repeated. */
+class OmitsFence extends RawNode {
+  override propose(entries: readonly Entry[]) {
+    return super.propose(entries);
   }
 }
 
@@ -242,6 +251,12 @@ export const bugs: readonly InjectedBug[] = [
     nodeClass: ReadsOwnState,
   },
   { name: "apply twice", found: /revision/, faults: [], nodeClass: AppliesTwice },
+  {
+    name: "repeat an unfenced proposal",
+    found: /applied twice/,
+    faults: ["transfer"],
+    nodeClass: OmitsFence,
+  },
   { name: "lose an entry", found: /revision/, faults: [], nodeClass: LosesAnEntry },
   {
     name: "commit without a quorum",

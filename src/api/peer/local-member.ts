@@ -34,6 +34,8 @@ export interface LocalRaftLog {
   readonly snapshotSpace?: Pick<SnapshotSpace, "admit" | "failed" | "problem">;
   /** Called when part of a large message or of a snapshot has arrived from the member `id`. */
   reportReceiving?(id: MemberId): void;
+  /** Called when the member `id` has closed a stream and refuses a new connection. */
+  reportDown?(id: MemberId): void;
   /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;

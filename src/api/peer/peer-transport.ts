@@ -117,6 +117,7 @@ export class PeerTransport implements Peers {
       snapshots: { sending: 0 },
       onMessages: (messages) => this.#onMessages(messages),
       onReceiving: (id) => this.reportReceiving(id),
+      onDown: (id) => this.#member?.log.reportDown?.(id),
       onUnreachable: (id) => this.#lost.add(id),
       onLocalRemoved: () => this.#onLocalRemoved(),
     };

@@ -37,6 +37,7 @@ export interface PeerEnvironment {
   readonly snapshots: { sending: number };
   readonly onMessages: (messages: readonly Message[]) => void;
   readonly onReceiving: (id: MemberId) => void;
+  readonly onDown: (id: MemberId) => void;
   readonly onUnreachable: (id: MemberId) => void;
   readonly onLocalRemoved: () => void;
 }
@@ -94,7 +95,14 @@ export class Peer {
       if (isPartial) environment.onReceiving(id);
     };
     const reader = (type: StreamType) =>
-      new StreamReader({ ...shared, type, dialTimeoutMs, onMessages, onData });
+      new StreamReader({
+        ...shared,
+        type,
+        dialTimeoutMs,
+        onMessages,
+        onData,
+        onDown: () => environment.onDown(id),
+      });
     this.#readers = { append: reader("append"), message: reader("message") };
     this.#snapshots = new SnapshotUploader(shared);
     this.#prober = new Prober(shared);

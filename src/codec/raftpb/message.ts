@@ -60,7 +60,7 @@ export interface Message {
   readonly type: MessageType;
   readonly to: MemberId;
   readonly from: MemberId;
-  /** The sender's term; 0 in local messages, proposals and read requests. */
+  /** The sender's term; 0 in local messages, unfenced proposals and read requests. */
   readonly term: Term;
   /** app: the term of the entry at `index`. vote: the term of the candidate's last entry. */
   readonly logTerm: Term;
@@ -68,7 +68,7 @@ export interface Message {
   readonly index: RaftIndex;
   readonly entries: readonly Entry[];
   readonly commit: RaftIndex;
-  /** prop on a shared log: the member that asks to join. Otherwise only in raftpb's local storage messages. */
+  /** prop on a shared log: the member that asks to join. heartbeat: see raft/fence.ts. Otherwise only in raftpb's local storage messages. */
   readonly vote: MemberId;
   readonly snapshot: Snapshot | undefined;
   readonly reject: boolean;

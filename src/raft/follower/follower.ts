@@ -2,10 +2,12 @@
  * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
  * paper, 5.1 and 8).
  */
+
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
+import { fenceOffer } from "../fence.ts";
 import type { Raft } from "../raft.ts";
 import { mayHaveLostTerm, startRecovery } from "../recovery.ts";
 import { handleAppend } from "./append.ts";
@@ -19,6 +21,7 @@ export function stepFollower(raft: Raft, message: Message): void {
       break;
     case MessageType.heartbeat:
       recordLeaderContact(raft, message);
+      if (message.vote === fenceOffer) raft.fencingTerm = raft.term;
       handleHeartbeat(raft, message);
       break;
     case MessageType.snap:

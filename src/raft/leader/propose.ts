@@ -6,6 +6,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
+import { isFenced } from "../fence.ts";
 import type { Raft } from "../raft.ts";
 
 /** The reason why a batch of proposals was rejected. No entry of a rejected batch is appended. */
@@ -56,8 +57,10 @@ export function proposeForwarded(raft: Raft, message: Message): void {
   if (!tryAppendForwarded(raft, message)) raft.holdProposal(message);
 }
 
-/** Appends a forwarded proposal. Returns false if it cannot be appended yet. */
-export function tryAppendForwarded(raft: Raft, { entries }: Message): boolean {
+/** Appends a forwarded proposal, or drops one that was fenced for another term. Returns false if it cannot be appended yet. */
+export function tryAppendForwarded(raft: Raft, message: Message): boolean {
+  const { entries } = message;
+  if (isFenced(message) && message.term !== raft.term) return true;
   if (checkLeaderAccepts(raft) !== undefined || waitsForChange(raft, entries)) return false;
   // Copy the entries, because the sender owns the message and it may be delivered twice.
   const copies = entries.map(({ type, term, index, data }) => ({ type, term, index, data }));

@@ -104,7 +104,7 @@ export class RaftLeadership {
    * undefined.
    *
    * Once the new leader's first entry is applied, no further entry of an earlier leader will be. However, a
-   * previous leader that is still running may forward a proposal that was in transit. In that case this waits
+   * previous leader that is still running may forward an unfenced proposal that was in transit. In that case this waits
    * for one election timeout, which is shorter than the request timeout.
    */
   lostBefore(nowMs: number): Term | undefined {

@@ -8,7 +8,7 @@ import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
@@ -78,6 +78,8 @@ export class RaftLoop {
   /** Proposals from followers that wait for the WAL to be trimmed, oldest first. */
   readonly #forwarded: Message[] = [];
   #forwardedBytes = 0;
+  /** The term of the latest fenced proposals. Later terms get none until their fate is known, which keeps the order. */
+  #fencedTerm = Number.POSITIVE_INFINITY;
   #isStoreFull = false;
   #areAppendsPaused = false;
 
@@ -210,11 +212,23 @@ export class RaftLoop {
 
   #submit(batch: Entry[]): boolean {
     const { node, machine, onRejected } = this.#options;
-    const dropReason = node.propose(batch);
-    if (dropReason === undefined) machine.proposals.sent(batch, node.term);
-    else if (dropReason === "removed") onRejected(batch);
+    const { term, canFence } = node;
+    if (this.#fencedTerm < term) return false;
+    const dropReason = node.propose(batch, canFence);
+    if (dropReason === undefined) {
+      machine.proposals.sent(batch, term, canFence);
+      if (canFence) this.#fencedTerm = term;
+    } else if (dropReason === "removed") onRejected(batch);
     else return false;
     return true;
+  }
+
+  /** Call after applying an entry of `term`. Repeats the proposals that an earlier leader has lost. */
+  repeatLost(term: Term): void {
+    if (term <= this.#fencedTerm) return;
+    this.#fencedTerm = Number.POSITIVE_INFINITY;
+    this.#queue.requeue(this.#options.machine.proposals.lostBefore(term));
+    this.#runSoon();
   }
 
   /** Handles every pending Ready. Call after any input to the Raft node. */
@@ -276,6 +290,8 @@ export class RaftLoop {
       // Raft has already adopted the snapshot's configuration, so older configuration changes must not be
       // applied on top of it.
       machine.pause();
+      machine.proposals.skipped();
+      this.#fencedTerm = Number.POSITIVE_INFINITY;
       this.#options.onSnapshot(ready.snapshot);
     }
     if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#unsaved.push(ready);

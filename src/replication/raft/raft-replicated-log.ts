@@ -346,6 +346,11 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#loop.withNode((node) => node.reportReceiving(id));
   }
 
+  /** Reports that member `id` has closed its connections and refuses new ones. */
+  reportDown(id: MemberId): void {
+    this.#loop.withNode((node) => node.reportDown(id));
+  }
+
   /** Reports that a message to member `id` was lost. */
   reportUnreachable(id: MemberId): void {
     this.#loop.reportUnreachable(id);
@@ -420,6 +425,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   leaderEntryApplied(term: Term): void {
+    this.#loop.repeatLost(term);
     if (!this.#leadership.entryApplied(term)) return;
     this.#statusChanged();
     if (!this.isLeader || term !== this.term) return;

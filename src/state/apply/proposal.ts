@@ -27,6 +27,8 @@ export class Proposal {
    * until then.
    */
   sentTerm = Number.POSITIVE_INFINITY;
+  /** Whether it can be appended only in `sentTerm`, and this member will apply it if it is committed. */
+  isFenced = false;
   /** Set once the entry has been applied, whatever its result. */
   isApplied = false;
   readonly done: Done;
@@ -81,10 +83,15 @@ export class Proposals {
 
   /** Registers a proposal and returns its log entry. `done` receives the result. */
   entry(request: ProposedRequest, nowMs: number, done: Done): Entry {
-    const { kind, bytes, caller } = request;
     const suffix = this.#nextSuffix();
     const proposal = new Proposal(request, suffix, nowMs, done);
     this.#pending.set(suffix, proposal);
+    return this.#entryOf(proposal);
+  }
+
+  #entryOf(proposal: Proposal): Entry {
+    const { suffix } = proposal;
+    const { kind, bytes, caller } = proposal.request!;
     return {
       type: EntryType.normal,
       term: 0 as Term,
@@ -161,8 +168,24 @@ export class Proposals {
   }
 
   /** Records that `entries` were passed to Raft in `term`. */
-  sent(entries: readonly Entry[], term: Term): void {
-    for (const { decoded } of entries) if (decoded instanceof Proposal) decoded.sentTerm = term;
+  sent(entries: readonly Entry[], term: Term, isFenced = false): void {
+    for (const { decoded } of entries) {
+      if (!(decoded instanceof Proposal)) continue;
+      decoded.sentTerm = term;
+      decoded.isFenced = isFenced;
+    }
+  }
+
+  /** Call after applying an entry of `term`. Returns new entries for the proposals that can never be committed, oldest first. */
+  lostBefore(term: Term): Entry[] {
+    return [...this.#pending.values()]
+      .filter(({ isFenced, isApplied, sentTerm }) => isFenced && !isApplied && sentTerm < term)
+      .map((proposal) => this.#entryOf(proposal));
+  }
+
+  /** Call when a snapshot replaces entries: any pending proposal may be among them. */
+  skipped(): void {
+    for (const proposal of this.#pending.values()) proposal.isFenced = false;
   }
 
   /** Fails the proposals of entries that Raft rejected. */

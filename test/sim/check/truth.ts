@@ -73,6 +73,7 @@ export class Truth {
   jumpRevision = 0;
   /** The target of the latest restore mark, or 0. */
   markRevision = 0;
+  readonly #requestIds = new Set<bigint>();
   readonly #minTtlSeconds: number;
 
   constructor(minTtlSeconds: number) {
@@ -102,6 +103,11 @@ export class Truth {
     if (entry.index !== this.entries.length + 1) {
       throw new Violation("order", `${who} applies ${entry.index} when ${this.entries.length} are known`);
     }
+    const id =
+      entry.type === EntryType.normal && entry.data.length > 0 ? decodeRaftRequest(entry.data).header.id : 0n;
+    if (this.#requestIds.has(id))
+      throw new Violation("state machine safety", `the request of entry ${entry.index} is applied twice`);
+    if (id !== 0n) this.#requestIds.add(id);
     const revokedLease = this.#apply(entry, atMs);
     const { revision, compactRevision } = this;
     const kept = { ...entry, decoded: undefined };

@@ -64,7 +64,16 @@ export class ClusterClient {
   /**
    * Advances time until the call completes. Rejects with etcd's error, or with the kind of transport failure.
    */
-  async call<Name extends keyof Methods>(
+  call<Name extends keyof Methods>(
+    member: SimMember,
+    name: Name,
+    request: MessageInitShape<Methods[Name][1]>,
+  ) {
+    return this.wait(this.send(member, name, request));
+  }
+
+  /** Like `call`, but does not advance time. */
+  async send<Name extends keyof Methods>(
     member: SimMember,
     name: Name,
     request: MessageInitShape<Methods[Name][1]>,
@@ -72,7 +81,7 @@ export class ClusterClient {
     const [path, input, output] = methods[name] as Methods[Name];
     const bytes = toBinary(input as DescMessage, create(input as DescMessage, request as never));
     const response = this.network.call(member, `/etcdserverpb.${path}`, bytes);
-    const result = await this.wait(response);
+    const result = await response;
     if (result.kind === "error") throw result.error;
     if (result.kind !== "response") throw new Error(result.kind);
     return fromBinary(output as Methods[Name][2], result.bytes);

@@ -28,8 +28,12 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
       this.#tracer.run(() => super.campaign());
     }
 
-    override propose(entries: Parameters<RawNode["propose"]>[0]) {
-      return this.#tracer.run(() => super.propose(entries));
+    override propose(...args: Parameters<RawNode["propose"]>) {
+      return this.#tracer.run(() => super.propose(...args));
+    }
+
+    override reportDown(id: RawNode["id"]) {
+      this.#tracer.run(() => super.reportDown(id));
     }
 
     override applyConfChange(change: Parameters<RawNode["applyConfChange"]>[0]) {

@@ -349,6 +349,8 @@ export class SimMember implements Station {
   reportUnreachable(id: MemberId): void {
     const { server, clock } = this;
     clock?.run(() => server?.log.reportUnreachable(id));
+    // Often a false hint: the member may be cut off, or the message merely lost.
+    clock?.run(() => server && "reportDown" in server.log && server.log.reportDown(id));
   }
 
   async receiveSnapshot(message: Message, bytes: Uint8Array): Promise<void> {

@@ -23,6 +23,8 @@ export interface StreamReaderOptions extends PeerContext {
   readonly type: StreamType;
   readonly dialTimeoutMs: number;
   readonly onMessages: (messages: readonly Message[]) => void;
+  /** Called at the first refused connection after a stream has ended. */
+  readonly onDown?: () => void;
   /** Called on every read. `isPartial` means that it was part of a large message. */
   readonly onData: (isPartial: boolean) => void;
 }
@@ -38,6 +40,12 @@ const partialGraceMs = 15_000;
 /** The peer does not support this stream, which does not make it inactive. */
 class UnsupportedStream extends Error {}
 
+/** A process that is exiting may still accept the connection, and then resets it. */
+const isRefused = (error: unknown): boolean =>
+  error instanceof Error &&
+  (["ECONNREFUSED", "ECONNRESET"].includes(String((error as { code?: string }).code)) ||
+    isRefused(error.cause));
+
 export class StreamReader {
   readonly #options: StreamReaderOptions;
   readonly #logger: Logger;
@@ -52,6 +60,7 @@ export class StreamReader {
   #hasAborted = false;
   /** Interrupts the backoff. */
   #wakeUp: (() => void) | undefined;
+  #wasConnected = false;
   #isPaused = false;
   /** Closes a silent stream. A healthy peer always sends at least link heartbeats. */
   readonly #idleTimer: IdleTimer;
@@ -134,6 +143,10 @@ export class StreamReader {
     } catch (error) {
       if (dialling.signal.aborted || error instanceof UnsupportedStream) return;
       status.deactivate({ source: name, action: "dial" }, (error as Error).message);
+      if (this.#wasConnected && isRefused(error)) {
+        this.#wasConnected = false;
+        this.#options.onDown?.();
+      }
       return;
     } finally {
       this.#dialling = undefined;
@@ -143,6 +156,7 @@ export class StreamReader {
       return;
     }
     this.#hasAborted = false;
+    this.#wasConnected = true;
     status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
     const error = await this.#read(stream);
