@@ -52,7 +52,7 @@ const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
 /** Acts as if the election timeout had passed. The leader's next message undoes that. */
 export function suspectLeader(raft: Raft): void {
   if (raft.role !== "follower" || !mayCampaignEarly(raft)) return;
-  raft.electionElapsed = raft.config.electionTicks;
+  raft.electionElapsed = 0;
   hup(raft, "preElection");
 }
 

@@ -227,6 +227,8 @@ export class RaftLoop {
   repeatLost(term: Term): void {
     if (term <= this.#fencedTerm) return;
     this.#fencedTerm = Number.POSITIVE_INFINITY;
+    // If the same leader was elected again, the lost batches still fill the window.
+    this.#queue.resetWindow(this.#options.node.role !== "leader");
     this.#queue.requeue(this.#options.machine.proposals.lostBefore(term));
     this.#runSoon();
   }

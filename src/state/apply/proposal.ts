@@ -27,8 +27,8 @@ export class Proposal {
    * until then.
    */
   sentTerm = Number.POSITIVE_INFINITY;
-  /** Whether it can be appended only in `sentTerm`, and this member will apply it if it is committed. */
-  isFenced = false;
+  /** Its entry, if that can be appended only in `sentTerm`, and this member will apply it if it is committed. */
+  fenced: Entry | undefined = undefined;
   /** Set once the entry has been applied, whatever its result. */
   isApplied = false;
   readonly done: Done;
@@ -86,12 +86,7 @@ export class Proposals {
     const suffix = this.#nextSuffix();
     const proposal = new Proposal(request, suffix, nowMs, done);
     this.#pending.set(suffix, proposal);
-    return this.#entryOf(proposal);
-  }
-
-  #entryOf(proposal: Proposal): Entry {
-    const { suffix } = proposal;
-    const { kind, bytes, caller } = proposal.request!;
+    const { kind, bytes, caller } = request;
     return {
       type: EntryType.normal,
       term: 0 as Term,
@@ -169,23 +164,24 @@ export class Proposals {
 
   /** Records that `entries` were passed to Raft in `term`. */
   sent(entries: readonly Entry[], term: Term, isFenced = false): void {
-    for (const { decoded } of entries) {
+    for (const entry of entries) {
+      const { decoded } = entry;
       if (!(decoded instanceof Proposal)) continue;
       decoded.sentTerm = term;
-      decoded.isFenced = isFenced;
+      decoded.fenced = isFenced ? entry : undefined;
     }
   }
 
   /** Call after applying an entry of `term`. Returns new entries for the proposals that can never be committed, oldest first. */
   lostBefore(term: Term): Entry[] {
     return [...this.#pending.values()]
-      .filter(({ isFenced, isApplied, sentTerm }) => isFenced && !isApplied && sentTerm < term)
-      .map((proposal) => this.#entryOf(proposal));
+      .filter(({ fenced, isApplied, sentTerm }) => fenced && !isApplied && sentTerm < term)
+      .map(({ fenced }) => ({ ...fenced! }));
   }
 
   /** Call when a snapshot replaces entries: any pending proposal may be among them. */
   skipped(): void {
-    for (const proposal of this.#pending.values()) proposal.isFenced = false;
+    for (const proposal of this.#pending.values()) proposal.fenced = undefined;
   }
 
   /** Fails the proposals of entries that Raft rejected. */
