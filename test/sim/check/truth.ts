@@ -117,7 +117,8 @@ export class Truth {
   /** Discards the entries after `index`, which the store of a shared log has lost. */
   rewind(index: number): void {
     const kept = this.entries.splice(0).slice(0, index);
-    for (const map of [this.#now, this.leases, this.revokedAtMs, this.grantedAtMs]) map.clear();
+    for (const map of [this.#now, this.leases, this.revokedAtMs, this.grantedAtMs, this.#requestIds])
+      map.clear();
     this.#events.length = 0;
     this.#states.length = 1;
     this.revision = 1;

@@ -69,7 +69,7 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "drops a forwarded proposal that arrives in a later term",
-    detects: [[bugs.oldProposals, /a write took effect twice/]],
+    detects: [[bugs.oldProposals, /is applied twice/]],
     async run(stage, leader, follower) {
       const { network } = stage.cluster;
       network.settings = withLatency(800);
