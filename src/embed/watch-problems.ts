@@ -49,8 +49,12 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
           memberID === cluster.localId || !cluster.members().some(({ id }) => id === memberID),
       );
   const witness = log.witness?.status;
+  const pairSplit = log.witness?.hasSplitBrain ? witness!.problem : undefined;
   const lacksWitness =
-    (witness?.location ?? witness?.witnessId) !== undefined && !witness!.canTakeOver && !witness!.isSolo;
+    !pairSplit &&
+    (witness?.location ?? witness?.witnessId) !== undefined &&
+    !witness!.canTakeOver &&
+    !witness!.isSolo;
   return [
     {
       kind: "no-leader",
@@ -62,7 +66,13 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
       kind: "corruption",
       text: when(server.corruption.alarm !== undefined || hasAlarm(AlarmType.CORRUPT), corruptDataProblem),
     },
-    { kind: "replication", text: log.problem },
+    {
+      kind: "split-brain",
+      subject: "pair",
+      text: pairSplit,
+      remedy: 'see "Split brain" in docs/operations/witness.md',
+    },
+    { kind: "replication", text: pairSplit ? undefined : log.problem },
     { kind: "shared-log", text: log.dependency?.problem },
     { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
     { kind: "disk-full", text: when(disks.isFull, "disk is full") },
