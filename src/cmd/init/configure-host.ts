@@ -194,16 +194,18 @@ export async function createFiles(
   }
 }
 
-/** Keeps the user's other contexts, and the choice of the current one. Resolves with a line for the user. */
-async function addContext(name: string, context: object): Promise<string> {
+/** Keeps the user's other contexts, and the current one unless its secret was replaced. Resolves with a line for the user. */
+async function addContext(name: string, context: Record<string, string>): Promise<string> {
   const path = contextPath(processIo());
   if (path === undefined) throw new Error("there is no home directory");
   const document = parseDocument(existsSync(path) ? await readFile(path, "utf8") : "");
   if (!document.hasIn(["contexts", name])) document.setIn(["contexts", name], context);
-  if (!document.has("current-context")) document.set("current-context", name);
+  const [current, key] = [document.get("current-context"), "cluster-secret-file"];
+  if (!current || document.getIn(["contexts", current, key]) === context[key])
+    document.set("current-context", name);
   await nodeDisk.makeDir(dirname(path));
   await replaceFile(diskForOwner(dirname(path)), dirname(path), basename(path), String(document));
   return document.get("current-context") === name
     ? `"etclite ctl" now connects to this cluster as root (context ${name} in ${path}).`
-    : `To connect to this cluster as root, run: etclite ctl context use ${name}`;
+    : `To connect to this cluster as root, run: etclite ctl context ${name}`;
 }

@@ -94,6 +94,16 @@ describe("init and join", () => {
     assert.deepEqual([read("a", "cluster-secret"), read("c", "cluster-secret")], [secret, secret]);
     assert.match(read("c", "etclite.yml"), /^advertise-client-urls: https:\/\/192.0.2.1:4000$/m);
   });
+
+  it("select the new context after a second attempt, or print how to", { timeout: 120_000 }, async () => {
+    await run("d", "init a=192.0.2.1");
+    rmSync(join(root, "d"), { recursive: true });
+    assert.match((await run("d", "init a=192.0.2.2")).stderr, /now connects/);
+    const env = { ...cleanEnvironment(), XDG_CONFIG_HOME: join(root, "d.home") };
+    const etclite = (...args: string[]) => exec(binary, [...leadingArgs, ...args], { env });
+    const { stderr } = await etclite("init", `--config-file=${join(root, "e/etclite.yml")}`);
+    assert.equal((await etclite(.../run: etclite (.*)/.exec(stderr)![1]!.split(" "))).status, 0);
+  });
 });
 
 describe("a member with a cluster secret", () => {
