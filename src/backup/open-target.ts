@@ -20,6 +20,13 @@ export async function openTarget(
 }
 
 async function openLocation(location: string, wait: OutageWait | undefined): Promise<BackupTarget> {
+  if (targetKindOf(location) === "directory") return new DirectoryTarget(location);
+  const { openS3Target } = await import("./s3/open-s3-target.ts");
+  return openS3Target(location, wait);
+}
+
+/** @throws Error if `location` is neither kind, or contains credentials. */
+export function targetKindOf(location: string): "directory" | "s3" {
   // The target's name appears in logs and error messages.
   if (/^(?:s3:\/*|[a-z][a-z0-9+.-]+:\/\/)(?:[^/:]*:[^@]*@|[^?]*\?)/i.test(location)) {
     throw new Error(
@@ -29,10 +36,7 @@ async function openLocation(location: string, wait: OutageWait | undefined): Pro
   const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(location)?.[1]?.toLowerCase();
   // "s3:/bucket" is a typo. Treating it as a directory would put the backup on the disk being backed up.
   const isDir = scheme === undefined && location !== "" && !/^s3:/i.test(location);
-  if (isDir) return new DirectoryTarget(location);
-  if (scheme === "s3") {
-    const { openS3Target } = await import("./s3/open-s3-target.ts");
-    return openS3Target(location, wait);
-  }
+  if (isDir) return "directory";
+  if (scheme === "s3") return "s3";
   throw new Error(`invalid backup target "${location}": expected a directory or s3://bucket/prefix`);
 }

@@ -2,8 +2,10 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { chmod, chown, rename, rm } from "node:fs/promises";
+import { isIPv4 } from "node:net";
 import { basename, dirname, resolve } from "node:path";
 import { parse } from "yaml";
+import { targetKindOf } from "../../backup/open-target.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import {
   decodeSecret,
@@ -29,6 +31,11 @@ export async function init(call: CommandCall): Promise<void> {
         `${repeated} is listed twice: each member needs its own name, and its own host or port`,
       );
   }
+  const peerUrls = members.map((member) => member.split("=")[1]!);
+  const taken = peerUrls.find((url) =>
+    peerUrls.includes(url.replace(/\d+$/, (port) => `${Number(port) + 1}`)),
+  );
+  if (taken) throw new Error(`two members would listen on ${taken}: each one uses PORT and the next port`);
   const [witness, witnessDir, backup] = [
     flags.string("witness"),
     flags.string("witness-dir"),
@@ -42,7 +49,7 @@ export async function init(call: CommandCall): Promise<void> {
       "initial-cluster-token": `etclite-${randomBytes(6).toString("hex")}`,
       "initial-cluster-state": "auto",
       "auto-compaction-retention": "24h",
-      ...(backup && { "backup-to": backup.includes("://") ? backup : resolve(backup) }),
+      ...(backup && { "backup-to": targetKindOf(backup) === "s3" ? backup : resolve(backup) }),
       ...(witness && { witness }),
     },
     files: {
@@ -63,9 +70,10 @@ export async function init(call: CommandCall): Promise<void> {
 
 /** Converts NAME=HOST[:PORT] to an entry of `initial-cluster`. */
 function peerEntryOf(arg: string): string {
-  const [, name, host, port = "2379"] =
+  const [, name, host = "", port = "2379"] =
     /^(\w[\w.-]*)=([\w.-]+|\[[\da-f:.]+\])(?::([1-9]\d*))?$/i.exec(arg) ?? [];
-  if (name === undefined || Number(port) > 65_534 || host === "0.0.0.0" || host === "[::]") {
+  const isMistyped = /^[\d.]+$/.test(host) && !isIPv4(host);
+  if (name === undefined || isMistyped || Number(port) > 65_534 || host === "0.0.0.0" || host === "[::]") {
     throw new Error(
       `invalid member ${JSON.stringify(arg)}: expected NAME=HOST or NAME=HOST:PORT with an address that others can reach, such as node1=10.0.0.1 or node1=[fd00::1]`,
     );

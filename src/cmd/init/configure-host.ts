@@ -99,6 +99,11 @@ export async function configureHost({ settings, files }: ClusterSetup, call: Com
   const start = isService
     ? `systemctl start ${members.length > 1 ? "--no-block " : ""}etclite`
     : `etclite --config-file ${configFile}`;
+  const backup = String(settings["backup-to"]);
+  if (isService && backup.startsWith("/") && !backup.startsWith(`${dirname(service.dataDir)}/`))
+    output.err(
+      `Create ${backup} for the user ${service.user}, and add ReadWritePaths=${backup} under [Service] with: systemctl edit etclite\n`,
+    );
   output.err(`${note}\nStart the member with: ${start}\n`);
 }
 

@@ -104,6 +104,15 @@ describe("init and join", () => {
     const { stderr } = await etclite("init", `--config-file=${join(root, "e/etclite.yml")}`);
     assert.equal((await etclite(.../run: etclite (.*)/.exec(stderr)![1]!.split(" "))).status, 0);
   });
+
+  it("reject settings that cannot work", { timeout: 120_000 }, async () => {
+    for (const [args, message] of [
+      ["--backup-to s3:/bucket", /invalid backup target/],
+      ["a=10.0.0.300", /invalid member/],
+      ["a=127.0.0.1:4000 b=127.0.0.1:4001 --name a", /two members would listen on .*:4001/],
+    ] as const)
+      assert.match((await run("f", `init ${args}`)).stderr, message);
+  });
 });
 
 describe("a member with a cluster secret", () => {
