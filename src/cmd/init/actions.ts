@@ -19,7 +19,7 @@ import { readPair } from "../../transport/tls/load-material.ts";
 import { processIo } from "../etcdctl/io.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { configFileOf, configureHost, createFiles, isHostSetting } from "./configure-host.ts";
-import { carriedFiles, decodeJoinToken, encodeJoinToken } from "./join-token.ts";
+import { carriedFiles, decodeJoinToken, encodeJoinToken, isPartialJoinToken } from "./join-token.ts";
 
 export async function init(call: CommandCall): Promise<void> {
   const { flags, args, output } = call;
@@ -103,7 +103,11 @@ async function readHidden(what: string): Promise<string> {
 }
 
 export async function join(call: CommandCall): Promise<void> {
-  await configureHost(decodeJoinToken(await readHidden("Join token")), call);
+  let token = await readHidden("Join token");
+  // A token that was copied from a terminal or a message may have line breaks.
+  for (let line = token; process.stdin.isTTY && line !== "" && isPartialJoinToken(token); token += line)
+    line = await readHidden("Rest of the token, or Enter");
+  await configureHost(decodeJoinToken(token), call);
 }
 
 export async function joinToken(call: CommandCall): Promise<void> {

@@ -23,11 +23,15 @@ export interface ClusterSetup {
 export const encodeJoinToken = (setup: ClusterSetup): string =>
   encodeChecked(prefix, deflateRawSync(JSON.stringify(setup)));
 
+const bytesOf = (text: string) => decodeChecked(prefix, text.replace(/\s/g, ""));
+
+export const isPartialJoinToken = (text: string): boolean => text.trim().startsWith(prefix) && !bytesOf(text);
+
 /** Ignores the line breaks that a terminal adds. @throws Error, without the text, if the token is invalid. */
 export function decodeJoinToken(text: string): ClusterSetup {
-  const bytes = decodeChecked(prefix, text.replace(/\s/g, ""));
+  const bytes = bytesOf(text);
   if (bytes) return JSON.parse(inflateRawSync(bytes).toString());
-  const problem = text.trim().startsWith(prefix)
+  const problem = isPartialJoinToken(text)
     ? "the join token is truncated or altered"
     : `expected a join token, which begins with "${prefix}"`;
   throw new Error(`${problem}. Print it again with \`etclite utl join-token\` on a configured host`);
