@@ -151,7 +151,7 @@ async function logIn(isRequired = true): Promise<void> {
   session.end();
   if (isRequired) replace(account);
   const text = (await isLeaderless())
-    ? "The cluster has no leader. Logging in is not possible until one is elected."
+    ? 'The cluster has no leader. Logging in is not possible until one is elected. "etclite ctl status" shows the cause.'
     : undefined;
   await showDialog({
     title: "Log in",

@@ -215,7 +215,7 @@ describe("a command that cannot connect", () => {
   it("waits for a server that may be starting and prints a hint", async () => {
     const port = await freePort();
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
-    const hint = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
+    const hint = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting to start, its log says why`;
     assert.deepEqual(await ctl(get, { keepsWaitHints: true }), {
       status: 1,
       out: "",

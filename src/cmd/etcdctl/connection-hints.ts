@@ -160,7 +160,7 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
   return (
     `${leaderless[0]} responds, but the cluster has no leader: a majority of members must be running and able to reach each other. ` +
     (isLoggingIn
-      ? "Authentication is unavailable until then. The members' logs show which peers are unreachable"
+      ? "Authentication is unavailable until then. Run `etclite ctl status` to see which are up"
       : "Run `etclite ctl top` to see which are up")
   );
 }

@@ -43,7 +43,7 @@ export async function diagnose(
         );
       }
       return transient(
-        `nothing listens on ${where}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`,
+        `nothing listens on ${where}: is the server running, and is this its client port? If it is waiting to start, its log says why`,
       );
     case "ENOENT":
       return transient(`socket ${where} does not exist: is the server running?`);
@@ -135,7 +135,7 @@ function serverCertificateProblem(
     const signer = `${subject} is signed by "${commonNameIn(certificate.issuer)}"`;
     return tls.ca === undefined
       ? `${signer}, which this host does not trust: pass that CA's certificate with --cacert FILE`
-      : `${signer}, which is not in the --cacert file`;
+      : `${signer}, which is not in the --cacert file${certificate.issuer?.includes("etclite client CA") ? ": the server has another cluster secret" : ""}`;
   }
   return `${subject} is invalid: ${message.replace(/^.*x509: /, "")}`;
 }

@@ -56,8 +56,12 @@ async function ask(endpoint: string, { user, ...options }: ClientOptions, timeou
     };
   } catch (error) {
     const { code, message } = error as EtcdError;
-    if (hasReason(error, "userEmpty"))
-      throw new Exit(ExitCode.error, `${message}: set --user, or --cert and --key`);
+    if (hasReason(error, "userEmpty")) {
+      const remedy = options.tls?.cert
+        ? "create the user that the certificate names, or set --user"
+        : "set --user, or --cert and --key";
+      throw new Exit(ExitCode.error, `${message}: ${remedy}`);
+    }
     const other =
       code === GrpcCode.unimplemented ? "not a current etclite server: use `endpoint health`" : message;
     return { endpoint, error: (await diagnosis)?.text ?? other };
@@ -112,14 +116,20 @@ function summarize(replies: readonly Reply[]) {
     ({ endpoint, state, error = "serves another cluster than the other endpoints" }) =>
       state && !isForeign(state) ? [] : { endpoint, error },
   );
-  const count = failedEndpoints.length + members.flatMap(({ problems }) => problems).length;
+  // A member that is down is one problem, not another for its endpoint.
+  const down = members.flatMap(({ role, clientURLs, problems }) =>
+    role === "no response" && problems.length > 0 ? clientURLs : [],
+  );
+  const count =
+    failedEndpoints.filter(({ endpoint }) => !down.includes(endpoint)).length +
+    members.flatMap(({ problems }) => problems).length;
   const risk = best ? (related.find((state) => state.risk)?.risk ?? "") : "No member has reported its state.";
   const found = count === 0 ? "No problems." : count === 1 ? "1 problem." : `${count} problems.`;
   const spare = members.length === 1 ? "This is the only member." : "Any one member may stop.";
   return {
     ok: count === 0 && risk === "",
     mayStopOne: risk === "" && members.length > 1,
-    verdict: `${found} ${risk || (count === 0 ? spare : "The quorum is not at risk.")}`,
+    verdict: `${found} ${risk || (count === 0 || members.length === 1 ? spare : "The quorum is not at risk.")}`,
     members,
     failedEndpoints,
   };
