@@ -1,7 +1,10 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
+import { existsSync } from "node:fs";
 import { EtcdCluster } from "../../embed/cluster/cluster.ts";
 import type { EtcdClusterOptions } from "../../embed/cluster/options.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { contextPath } from "../etcdctl/context-file.ts";
+import { processIo } from "../etcdctl/io.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { untilStopped } from "../until-stopped.ts";
 import { advertise } from "./control-client.ts";
@@ -71,11 +74,16 @@ function banner(
       ? ` The cluster already has data, so ${seed} was not written.`
       : "";
   const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
+  const contexts = contextPath(processIo());
+  const warning =
+    contexts && existsSync(contexts)
+      ? `\n          Without this, "etclite ctl" uses the current context in ${contexts}.`
+      : "";
   return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.${skipped}
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 Console:  ${endpoints[0]}/console
-Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}
+Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}${warning}
 Faults:   ${controlUrl}/console
           Type "kill m1", "restore" or "help" here, or run "etclite dev kill m1" in another terminal.
 Stop:     Ctrl+C
