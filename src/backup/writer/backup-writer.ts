@@ -34,6 +34,8 @@ const pollIntervalMsMin = 100;
 const stopTimeoutMs = 1000;
 /** A backup that is this much older than `--backup-delay` allows is a problem. */
 const lateAfterMs = 300_000;
+/** A follower concludes that its leader makes no backup after this many requests, at most this far apart. */
+const [emptyPollsMax, emptyPollMs] = [3, 10_000];
 
 export class BackupWriter {
   readonly #deps: BackupDependencies;
@@ -46,6 +48,8 @@ export class BackupWriter {
   #checkpointWrite: Promise<void> = Promise.resolve();
   /** When a follower next requests the leader's checkpoint, on the monotonic clock. */
   #followAtMs = 0;
+  /** Consecutive requests that have returned no checkpoint. */
+  #emptyPolls = 0;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #timeline: TimelineWriter | undefined;
@@ -107,7 +111,19 @@ export class BackupWriter {
 
   #faults(): Fault[] {
     const [{ progress }, { clock, settings, target }] = [this, this.#deps];
-    if (progress === undefined) return [];
+    if (progress === undefined) {
+      // While the setting is first rolled out, there is no backup yet.
+      const hasStopped = this.#checkpoint.written !== undefined && this.#emptyPolls >= emptyPollsMax;
+      return hasStopped
+        ? [
+            {
+              kind: "backup",
+              text: "no leader continues the backup",
+              remedy: "set the same backup-to on every member",
+            },
+          ]
+        : [];
+    }
     const isLate =
       clock.wallMs() - progress.latestMs > settings.delayMs + lateAfterMs && !this.#housekeeper.hasProblem;
     const lack =
@@ -210,7 +226,8 @@ export class BackupWriter {
     if (clock.monotonicMs() < this.#followAtMs) return;
     this.#followAtMs = Number.POSITIVE_INFINITY;
     await this.#adoptPeerCheckpoint();
-    const intervalMs = this.#checkpoint.written === undefined ? 0 : settings.delayMs;
+    const delayMs = Math.min(settings.delayMs, this.#emptyPolls > 0 ? emptyPollMs : Infinity);
+    const intervalMs = this.#checkpoint.written === undefined ? 0 : delayMs;
     this.#followAtMs = clock.monotonicMs() + Math.max(intervalMs, pollIntervalMsMax);
   }
 
@@ -218,7 +235,9 @@ export class BackupWriter {
   async #adoptPeerCheckpoint(): Promise<boolean> {
     // A peer that joined before a break was settled has the checkpoint of the replaced history.
     const replaced = this.#checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
-    const peers = (await this.#deps.peerCheckpoints())
+    const texts = await this.#deps.peerCheckpoints();
+    this.#emptyPolls = texts.some(Boolean) ? 0 : this.#emptyPolls + 1;
+    const peers = texts
       .map(decodeCheckpoint)
       .filter(({ written }) => !replaced.includes(written?.timeline ?? ""));
     const indexOf = ({ written }: Checkpoint) => written?.index ?? -1;

@@ -84,6 +84,13 @@ export const faults: Record<string, (site: Site) => Promise<void>> = {
     "--backup-to /mnt/backup",
   ),
 
+  "the leader lacks the backup's setting": onThird(
+    /no leader continues the backup/,
+    `sed -i s/^backup-to/#backup-to/ ${configFile}; ${restart}; etclite ctl move-leader $(etclite ctl member list | grep node3 | cut -d, -f1)`,
+    `sed -i s/^#backup-to/backup-to/ ${configFile}; ${restart}`,
+    "--backup-to /mnt/backup",
+  ),
+
   async "a host has another secret, but is still connected"(site) {
     const [first, , third] = await site.start();
     await third.must("etclite utl secret > /etc/etclite/cluster-secret");
