@@ -72,7 +72,10 @@ const keyCalls: Call[] = [
   {
     method: Watch.method.watch,
     variant: "history",
-    request: { createRequest: { key: c, startRevision: "1" } },
+    // One event, because a busy server may split several over responses.
+    request: ({ DeleteRange }) => ({
+      createRequest: { key: b, startRevision: field(DeleteRange, "header")["revision"]! },
+    }),
     cancelAfter: 2,
   },
   { method: compact, request: { revision: "4", physical: true } },

@@ -105,8 +105,13 @@ async function start(name: string, binary: string): Promise<Server> {
 
 async function differences(call: Call): Promise<string[]> {
   const [actual, expected] = await Promise.all([etclite.changes(), etcd.changes()]);
+  const differs = (series: string) => {
+    const difference = (actual.get(series) ?? 0) - (expected.get(series) ?? 0);
+    // This is a Unix time in seconds, which the two servers cannot read at the same instant.
+    return series.endsWith("_compaction_last") ? !(Math.abs(difference) <= 1) : difference !== 0;
+  };
   return [...new Set([...actual.keys(), ...expected.keys()])]
-    .filter((series) => isCompared(series, call) && (actual.get(series) ?? 0) !== (expected.get(series) ?? 0))
+    .filter((series) => isCompared(series, call) && differs(series))
     .map((series) => `${series}: etcd ${expected.get(series) ?? 0}, etclite ${actual.get(series) ?? 0}`);
 }
 
