@@ -226,6 +226,21 @@ describe("a pair with a witness", () => {
     });
   }
 
+  for (const isReachable of [true, false]) {
+    it(`restarts an idle solo leader that was shut down while its ${isReachable ? "record" : "hub"} was lost`, async () => {
+      const { pair, cluster, client, witness, leader, follower } = await started();
+      follower.crash("power");
+      await cluster.run(4_000);
+      witness.stored = undefined;
+      if (!isReachable) witness.cutOff.add(leader);
+      await client.wait(leader.stop());
+      witness.cutOff.clear();
+      leader.start();
+      await cluster.run(10_000);
+      assert.ok((await pair.pauseMs(leader)) < 3_000);
+    });
+  }
+
   it("does not let an old image of a solo leader bring back a replaced witness", async () => {
     const { pair, cluster, client, witness, leader, follower } = await solo();
     leader.keepImage();

@@ -277,12 +277,14 @@ export class Witness implements WitnessControl {
   }
 
   async #releaseRecord(): Promise<void> {
-    const { loop, logger } = this.#options;
+    const { loop, logger, node } = this.#options;
     const [released, { term, holder }] = [this.#release, this.claims.own!];
     loop.withNode((raft) => raft.stepDown());
-    const [isEnded] = await Promise.all([this.claims.end(), this.#register?.read()]);
+    await this.#register?.read();
     const record = this.#record;
-    if (!isEnded || record?.term !== term || record.holder !== holder) return;
+    // Once its claim has ended, this member can no longer write a lost record again.
+    if (this.#storeProblem || record?.term !== term || record.holder !== holder) return;
+    if (node.term !== term || !(await this.claims.end())) return;
     if (await this.#register!.write({ ...record, released }).catch(() => false))
       logger.info("released the witness; either member can start alone");
   }
