@@ -30,6 +30,8 @@ export interface ReplicatedLog {
   readonly commitIndex: RaftIndex;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
+  /** Whether the leader has not shown yet that it runs etclite. */
+  readonly mayFollowEtcd?: boolean;
   /** Whether this member cannot follow its leader, because its disk is full or stalled. */
   readonly isStuck?: boolean;
   /** An upper bound of the time since the entries that are being applied were committed. Infinite while it is unknown. */

@@ -218,6 +218,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.#loop.staleness.lagMs;
   }
 
+  get mayFollowEtcd(): boolean {
+    return !this.#options.node.canFence;
+  }
+
   get stalledMs(): number {
     return this.#walStall.stalledMs(this.#options.clock.monotonicMs());
   }

@@ -40,7 +40,7 @@ export interface LeaseManagerOptions {
   readonly clock: Clock;
   readonly settings: Timing;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs">;
+  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs" | "mayFollowEtcd">;
   readonly logger: Logger;
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
@@ -126,7 +126,8 @@ export class LeaseManager {
     const nowMs = this.nowMs();
     const { lessor, log } = this.#options;
     if (log.leader !== noMember) {
-      lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
+      // etcd renews a lease without resetting its checkpoint.
+      if (!log.mayFollowEtcd) lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
       this.#recordTerm(nowMs);
     }
     this.#tickedMs = nowMs;
