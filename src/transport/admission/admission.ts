@@ -44,6 +44,10 @@ const identifiedShare = 15 / 16;
 const unusedMs = 60_000;
 /** Limits the time that one claim spends on closing connections. */
 const closedPerClaimMax = 32;
+/** While new connections replace others, they are served at this interval. */
+const turnMs = 100;
+/** The longest wait for a turn. Shorter than the dial timeout of etcdctl. */
+const turnWaitMsMax = 1_500;
 const memoryShortReason = "too many connections for the member's memory (see --memory-limit)";
 
 export interface AdmissionLimits {
@@ -87,6 +91,12 @@ export class Admission implements AccountHost {
   readonly #surplusMax: number;
   readonly #connectionsMax: number;
   readonly #servers: AdmittingServer[] = [];
+  /** When a new connection last replaced a surplus one, other than in a flood. */
+  #replacedMs = Number.NEGATIVE_INFINITY;
+  /** New connections that wait for their turn, oldest first. */
+  readonly #arrivals = new Set<(isServed: boolean) => void>();
+  #isSurplusAnonymous = false;
+  #isTurnScheduled = false;
 
   constructor(
     limits: Partial<AdmissionLimits> = {},
@@ -136,7 +146,45 @@ export class Admission implements AccountHost {
   #closeSurplus(): void {
     const all = [...this.surplus];
     const anonymous = all.filter(({ isAnonymous }) => isAnonymous);
-    (anonymous.length > all.length / 2 ? anonymous : all)[0]?.evict(memoryShortReason);
+    this.#isSurplusAnonymous = anonymous.length > all.length / 2;
+    const isFlood = this.anonymous.accounts.size > 2 * this.#surplusMax;
+    this.#replacedMs = isFlood ? Number.NEGATIVE_INFINITY : this.clock.monotonicMs();
+    (this.#isSurplusAnonymous ? anonymous : all)[0]?.evict(memoryShortReason);
+  }
+
+  /**
+   * Calls `done` when a new connection may be read, or with false if it must be closed. If that is later,
+   * returns a function that cancels the wait.
+   * A replaced gRPC client reconnects at once and replaces the next, so without turns none would have time for a call.
+   */
+  serveInTurn(done: (isServed: boolean) => void): (() => void) | undefined {
+    if (this.clock.monotonicMs() - this.#replacedMs > idleGraceMs) return void done(true);
+    if (this.#arrivals.size >= (this.#surplusMax * turnWaitMsMax) / idleGraceMs) {
+      // A closed client backs off. A flood does not, and would leave the others no turn.
+      if (!this.#isSurplusAnonymous) this.rejections.connection++;
+      this.#endWaits(1, this.#isSurplusAnonymous);
+    }
+    this.#arrivals.add(done);
+    this.#scheduleTurn();
+    return () => this.#arrivals.delete(done);
+  }
+
+  #endWaits(count: number, isServed: boolean): void {
+    for (const done of this.#arrivals) {
+      this.#arrivals.delete(done);
+      done(isServed);
+      if (--count < 1) return;
+    }
+  }
+
+  #scheduleTurn(): void {
+    if (this.#isTurnScheduled || this.#arrivals.size === 0) return;
+    this.#isTurnScheduled = true;
+    this.clock.after(turnMs, () => {
+      this.#isTurnScheduled = false;
+      this.#endWaits((this.#surplusMax * turnMs) / idleGraceMs, true);
+      this.#scheduleTurn();
+    });
   }
 
   makeFit(bytes: number, mayUseReserve: boolean): boolean {
@@ -158,7 +206,7 @@ export class Admission implements AccountHost {
 
   /** Returns whether a new connection may be accepted, closing another one if necessary. */
   admit(): boolean {
-    const undecided = this.#undecided;
+    const undecided = this.#undecided - this.#arrivals.size;
     if (undecided > this.#surplusMax && !this.#fitsUndecided(undecided)) this.#closeUndecided(0);
     const open = this.requests.accounts.size + this.anonymous.accounts.size + this.#undecided;
     if (open < this.#connectionsMax) return true;

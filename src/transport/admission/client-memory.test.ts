@@ -21,7 +21,7 @@ function setUp(factor = 1) {
   };
   const open = (count: number, isAnonymous: boolean) =>
     Array.from({ length: count }, () => admission.open(isAnonymous));
-  return { other, advance, open, account: admission.open(false) };
+  return { admission, other, advance, open, account: admission.open(false) };
 }
 
 /** Returns the MiB that `account` may keep. */
@@ -76,6 +76,43 @@ describe("long-lived state", () => {
     const later = open(2_000, false);
     assert.equal(closed([account, ...later.slice(0, 300), ...later.slice(-100)]), 0);
     assert.ok(closed(later) > 1_000);
+  });
+
+  it("leaves each surplus connection about a second, although replaced clients reconnect at once", () => {
+    const { admission, open, advance, account } = setUp();
+    fill(account);
+    const connected = new Set(open(700, false));
+    const lifetimesMs: number[] = [];
+    for (let step = 0; step < 500; step++) {
+      advance(10);
+      for (const old of [...connected].filter(({ isClosed }) => isClosed)) {
+        connected.delete(old);
+        if (old.openedMs > account.openedMs) lifetimesMs.push(admission.clock.monotonicMs() - old.openedMs);
+        admission.serveInTurn(() => connected.add(admission.open(false)));
+      }
+    }
+    assert.ok(lifetimesMs.length > 200);
+    assert.ok(Math.min(...lifetimesMs) >= 900);
+  });
+
+  it("limits the connections that wait for a turn, and closes none for a flood without an identity", () => {
+    for (const isAnonymous of [false, true]) {
+      const { admission, open, account } = setUp();
+      fill(account);
+      open(700, false);
+      open(200, isAnonymous);
+      const results: boolean[] = [];
+      for (let count = 0; count < 1_000; count++) admission.serveInTurn((result) => results.push(result));
+      assert.ok(results.length > 700 && results.every((isServed) => isServed === isAnonymous));
+    }
+  });
+
+  it("does not make new connections wait behind a flood without an identity", () => {
+    const { admission, open } = setUp();
+    open(8_000, true);
+    let isServed = false;
+    admission.serveInTurn(() => (isServed = true));
+    assert.ok(isServed);
   });
 
   it("displaces connections without an identity", () => {

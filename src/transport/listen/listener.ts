@@ -42,7 +42,7 @@ export interface ListenerOptions {
   /** Accepted connections are not served until this promise resolves. */
   readonly servesFrom?: Promise<void> | undefined;
   /** Enforces the process-wide connection limit. */
-  readonly admission?: Pick<Admission, "admit">;
+  readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
 }
 
 /** As in etcd, TCP keepalive lets the kernel detect that an idle client's host is gone. */
@@ -186,7 +186,14 @@ export class Listener {
     this.#track(socket, this.#unixPath ?? addressOf(socket));
     // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});
-    if (this.#isServing) this.#serve(socket);
+    if (!this.#isServing) return;
+    const { admission } = this.#options;
+    const done = (isServed: boolean): undefined => {
+      if (isServed && !socket.destroyed) this.#serve(socket);
+      else socket.destroy();
+    };
+    const cancel = admission === undefined ? done(true) : admission.serveInTurn(done);
+    if (cancel !== undefined) socket.once("close", cancel);
   }
 
   #serve(socket: Socket): void {

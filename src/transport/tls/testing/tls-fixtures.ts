@@ -117,7 +117,10 @@ export class TlsPort {
       },
       timers: new CoarseTimers(),
       prefaceTimeoutMs: options.timeoutMs ?? 5_000,
-      admission: { admit: () => listener.undecided.size < undecidedMax || listener.undecided.closeOldest() },
+      admission: {
+        admit: () => listener.undecided.size < undecidedMax || listener.undecided.closeOldest(),
+        serveInTurn: (done) => void done(true),
+      },
     });
     return new TlsPort(identity, lines, listener);
   }
