@@ -393,7 +393,9 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
 
   writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean {
     if (!this.isOver) this.connection.requestFlush(true);
-    return this.#write(head, payload, true, true);
+    const hasCapacity = this.#write(head, payload, true, true);
+    this.connection.output.sendIfCrowded();
+    return hasCapacity;
   }
 
   #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean, isUrgent = false): boolean {

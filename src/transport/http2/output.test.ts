@@ -28,6 +28,20 @@ describe("Output", () => {
     assert.ok(Buffer.concat(chunks).equals(bytes));
   });
 
+  it("keeps few copies of an event for many connections, and batches again after their flush", () => {
+    const socket = { writableLength: 0, write() {} } as unknown as Duplex;
+    const options = { socket, pool: new BufferPool(), highWaterBytes: 1_000_000, onFirstByte() {} };
+    const outputs = Array.from({ length: 200 }, () => new Output(options));
+    for (const finish of ["send", "close", "send"] as const) {
+      for (const output of outputs) {
+        output.append(new Uint8Array(60_000));
+        output.sendIfCrowded();
+      }
+      assert.equal(outputs.filter(({ length }) => length > 0).length, 8);
+      for (const output of outputs) output[finish]();
+    }
+  });
+
   it("does not leave a pooled buffer in a stalled socket for each small write", () => {
     const { chunks, output } = stalledOutput();
     for (let count = 0; count < 100; count++) {

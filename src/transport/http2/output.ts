@@ -16,8 +16,12 @@ const largeBufferBytes = 256 * 1024;
 /** Maximum numbers of free buffers in the pool (2.5 MiB in total). */
 const smallBuffersMax = 64;
 const largeBuffersMax = 2;
+/** While unflushed buffers exceed `poolBytes` in total, an output of `outputBytes` is worth a write of its own. */
+const earlySend = { poolBytes: 2 * 1024 * 1024, outputBytes: 2 * 1024 };
 
 export class BufferPool {
+  /** The size of the buffers that outputs are filling. */
+  unflushedBytes = 0;
   readonly #small: Buffer[] = [];
   readonly #large: Buffer[] = [];
 
@@ -134,14 +138,24 @@ export class Output {
   #makeSpace(): void {
     const { bytes, length } = this;
     if (bytes.length === smallBufferBytes) {
-      this.bytes = this.#pool.takeLarge();
+      this.#use(this.#pool.takeLarge());
       this.bytes.set(bytes.subarray(0, length));
       this.#pool.release(bytes);
       return;
     }
     this.send();
-    this.bytes = length === 0 ? this.#pool.takeSmall() : this.#pool.takeLarge();
+    this.#use(length === 0 ? this.#pool.takeSmall() : this.#pool.takeLarge());
     this.#onFirstByte();
+  }
+
+  #use(buffer: Buffer): void {
+    this.#pool.unflushedBytes += buffer.length - this.bytes.length;
+    this.bytes = buffer;
+  }
+
+  /** For a producer that writes to many connections. It is faster than their flushes, and no send budget counts these copies. */
+  sendIfCrowded(): void {
+    if (this.length >= earlySend.outputBytes && this.#pool.unflushedBytes > earlySend.poolBytes) this.send();
   }
 
   /** Appends bytes of any length. */
@@ -158,7 +172,7 @@ export class Output {
   /** Writes the encoded bytes to the socket. */
   send(): void {
     const { bytes, length } = this;
-    this.bytes = emptyBuffer;
+    this.#use(emptyBuffer);
     this.length = 0;
     if (length === 0 || this.#closed) return;
     this.sentBytes += length;
@@ -180,7 +194,7 @@ export class Output {
   /** Discards buffered and future output. */
   close(): void {
     this.#closed = true;
-    this.bytes = emptyBuffer;
+    this.#use(emptyBuffer);
     this.length = 0;
   }
 }
