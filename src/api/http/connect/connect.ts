@@ -27,6 +27,7 @@ import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import {
   bufferingHeader,
+  conversionSlots,
   isWithinBudget,
   type Measured,
   measure,
@@ -245,8 +246,10 @@ async function* responseChunks(
 
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
 async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Measured> {
+  const convert = () => measure(() => writeMessage(schemaOf(method.output), message, jsonOptions));
+  const takesSlot = method.kind !== "unary" && sizeOf(message) > singleStepBytesMax;
   const { length, parts } = protocol.isJson
-    ? await measure(() => writeMessage(schemaOf(method.output), message, jsonOptions))
+    ? await (takesSlot ? conversionSlots.run(convert) : convert())
     : { length: sizeOf(message), parts: message };
   if (protocol.trailer === undefined) return { length, parts };
   const prefix = envelopePrefix(0, length);

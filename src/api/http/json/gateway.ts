@@ -28,6 +28,7 @@ import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import {
   bufferingHeader,
+  conversionSlots,
   isWithinBudget,
   joinChunks,
   measure,
@@ -281,7 +282,7 @@ class GatewayExchange {
       yield* writeMessage(output, message, options);
       yield lineEnd;
     }
-    return joinChunks(chunks());
+    return conversionSlots.run(() => joinChunks(chunks()));
   }
 
   get #writeOptions(): WriteOptions {
