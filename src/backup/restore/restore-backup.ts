@@ -173,11 +173,7 @@ async function buildStore(
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
-    const reached = await applyEntries(target, plan, snapshot, goal, replay).catch(async (error: unknown) => {
-      await replay.abandon();
-      throw error;
-    });
-    await replay.finish();
+    const reached = await replay.run(() => applyEntries(target, plan, snapshot, goal, replay));
     await shrinkBackend(backend);
     const { index, revision } = reached.point;
     if (goal.revision !== undefined && revision > goal.revision) {

@@ -133,6 +133,16 @@ export class Replay implements EntrySource {
     }
   }
 
+  /** Calls `feed`, which applies the entries, and then finishes. Abandons the replay if `feed` fails. */
+  async run<T>(feed: () => Promise<T>): Promise<T> {
+    const result = await feed().catch(async (error: unknown) => {
+      await this.abandon();
+      throw error;
+    });
+    await this.finish();
+    return result;
+  }
+
   /** Flushes all accepted entries to the backend and stops writing. */
   async finish(): Promise<void> {
     try {
@@ -216,12 +226,8 @@ export async function replayAll(options: ReplayOptions, entries: readonly Entry[
     records.flatMap((record) => (record.event === "rejected" ? record.index : [])),
   );
   const replay = new Replay({ ...options, skipsCorruptCompaction: true });
-  try {
+  await replay.run(async () => {
     for (const entry of entries)
       await replay.apply(rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry);
-  } catch (error) {
-    await replay.abandon();
-    throw error;
-  }
-  await replay.finish();
+  });
 }

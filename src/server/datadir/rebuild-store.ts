@@ -177,13 +177,9 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
       },
     },
   });
-  try {
+  await replay.run(async () => {
     for (const entry of entries) await replay.apply(entry);
-  } catch (error) {
-    await replay.abandon();
-    throw error;
-  }
-  await replay.finish();
+  });
   return entries.filter(({ index }) => failed.has(index)).map(describe);
 }
 
