@@ -18,6 +18,7 @@ import {
   newEpochId,
   readHistoryRecord,
   recordBreak,
+  recordUncompared,
   StaleDataError,
   writeHistoryRecord,
 } from "../server/datadir/history-record.ts";
@@ -107,10 +108,8 @@ export class HistoryGuard {
       });
     } else if (found === undefined) {
       this.#logger.warn("starting without a comparison with the backup", { target, error: silence });
-      const { index, revision, appliedRevision: idleRevision } = data;
       this.#isFirstOffline = !record.uncompared;
-      if (this.#isFirstOffline)
-        await save({ uncompared: { index, revision, idleRevision, isChosen: isChosen(record) } });
+      await recordUncompared(this.#member, record, data);
       return {};
     } else if (record.staleness) await save({ staleness: undefined });
     const issuedRevision = Math.max(0, ...(found?.related ?? []).map(revisionOf));

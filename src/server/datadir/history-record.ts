@@ -67,9 +67,9 @@ export async function recordBreak(
   { index, revision, raisedTo }: HistoryBreak,
   isCompared = false,
 ): Promise<void> {
+  if (isCompared) return writeHistoryRecord(member, { epochId: newEpochId() });
   const record = await readHistoryRecord(member);
   const { uncompared = { index, revision, idleRevision: revision }, staleness } = record;
-  if (isCompared) return writeHistoryRecord(member, { epochId: newEpochId() });
   const idleRevision = revision > uncompared.idleRevision ? uncompared.idleRevision : raisedTo;
   await writeHistoryRecord(member, {
     // By this ID, a copy of chosen data recognizes the history that another copy has written.
@@ -81,8 +81,17 @@ export async function recordBreak(
 
 /** Call it when a sole voter starts without `--backup-to`. If it had a backup, its next writes are not part of that one's history. */
 export async function recordSkippedBackup(member: string, data: VoterData): Promise<void> {
-  const record = await readHistoryRecord(member);
-  if (record.uncompared || !(await exists(join(member, names.checkpoint)))) return;
+  if (await exists(join(member, names.checkpoint)))
+    await recordUncompared(member, await readHistoryRecord(member), data);
+}
+
+/** Adds the end of `data` to `record`, unless that has an earlier start without a comparison. Never rejects. */
+export async function recordUncompared(
+  member: string,
+  record: HistoryRecord,
+  data: VoterData,
+): Promise<void> {
+  if (record.uncompared) return;
   const { index, revision, appliedRevision: idleRevision } = data;
   const uncompared = { index, revision, idleRevision, isChosen: isChosen(record) };
   // A member with a full disk must still start.
