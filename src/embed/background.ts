@@ -3,7 +3,6 @@
 import { AlarmType } from "../codec/gen/services.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { Metrics } from "../lib/metrics.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { startAutoCompaction } from "../server/auto-compaction/auto-compactor.ts";
 import { type NearQuotaOptions, watchQuota } from "../server/auto-compaction/near-quota.ts";
@@ -17,9 +16,7 @@ import { type Watched, watchProblems } from "./watch-problems.ts";
 export interface BackgroundOptions extends Watched {
   readonly config: Config;
   readonly logger: Logger;
-  readonly server: EtcdServer;
   readonly tls: ServerTls;
-  readonly metrics: Metrics;
 }
 
 export function startBackground(options: BackgroundOptions): { stop(): void } {

@@ -9,7 +9,7 @@ import { problemOf } from "../lib/problems.ts";
 import { fixturesDirOf } from "../server/datadir/layout.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { openPorts, type Ports } from "./listen.ts";
-import { openTls } from "./tls.ts";
+import { isSecure, openTls } from "./tls.ts";
 import { registerProblemMetric } from "./watch-problems.ts";
 
 const health: HealthSource = {
@@ -27,9 +27,9 @@ export async function openStartupProbes(
   logger: Logger,
   { metrics, dependency }: Pick<HealthSource, "dependency"> & { readonly metrics?: Metrics } = {},
 ): Promise<Pick<Ports, "stop">> {
-  const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
+  const usesTls = config.listenMetricsUrls.some(isSecure);
   const fixturesDir = fixturesDirOf(config);
-  const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
+  const tls = usesTls ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const exposed = metrics ? new Metrics().include(metrics) : new Metrics();
   registerProblemMetric(exposed, () => [problemOf({ kind: "no-response", text: "has not started" })]);
   const fetchMetrics = createMetricsHandler({

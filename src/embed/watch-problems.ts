@@ -1,5 +1,6 @@
 /** Lists the problems that follow from the server's state, and exports the whole list. Other components add theirs through the logger. */
 import { AlarmType } from "../codec/gen/services.ts";
+import type { MemberId } from "../lib/ids.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import type { Fault, Problem, Problems } from "../lib/problems.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
@@ -45,8 +46,7 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
     machine.alarms
       .list(type)
       .some(
-        ({ memberID }) =>
-          memberID === cluster.localId || !cluster.members().some(({ id }) => id === memberID),
+        ({ memberID }) => memberID === cluster.localId || cluster.member(memberID as MemberId) === undefined,
       );
   const witness = log.witness?.status;
   const pairSplit = log.witness?.hasSplitBrain ? witness!.problem : undefined;
