@@ -82,7 +82,11 @@ async function describeOpen(
   };
   const confRow = meta?.get(metaBucket)?.get(confStateKey);
   const { action, problem, metadata, isSoleVoter } = planSalvage({
-    ...{ database: first?.dir ?? found.stores, position, walDir: found.log, log, isForced },
+    database: first?.dir ?? found.stores,
+    position,
+    walDir: found.log,
+    log,
+    isForced,
     confState: confRow && confStateFromJson(confRow),
     metadata: log.metadata ?? deriveMetadata(rows, isForced ? config.name : undefined),
   });

@@ -150,14 +150,12 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
   const { revision } = position;
   const log = await salvageWal(files, appliedPosition(position));
   const { action, problem, metadata } = planSalvage({
-    ...{
-      database: stores.displayName,
-      position,
-      confState: storedConfState(backend),
-      walDir: files.dir,
-      log,
-      isForced,
-    },
+    database: stores.displayName,
+    position,
+    confState: storedConfState(backend),
+    walDir: files.dir,
+    log,
+    isForced,
     metadata: log.metadata ?? deriveMetadata(backend, isForced ? options.name : undefined),
   });
   if (action === "keep") {
