@@ -47,7 +47,8 @@ export async function issue(request: CertificateRequest): Promise<{ cert: string
   const names = [...new Set(hosts)]
     .filter((host) => host !== "")
     .map((value) => ({ type: isIP(value) === 0 ? ("dns" as const) : ("ip" as const), value }));
-  const { digitalSignature, keyCertSign } = x509.KeyUsageFlags;
+  const { digitalSignature, keyEncipherment, keyCertSign, cRLSign } = x509.KeyUsageFlags;
+  const leafUsage = request.issuer ? digitalSignature : digitalSignature | keyEncipherment | cRLSign;
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: `40${randomBytes(15).toString("hex")}`,
     subject: encode(name),
@@ -58,9 +59,9 @@ export async function issue(request: CertificateRequest): Promise<{ cert: string
     publicKey: keys.publicKey,
     signingKey: issuer.keys.privateKey,
     extensions: [
-      // As in etcd, a self-signed server certificate is marked as a CA.
+      // As in etcd, a self-signed server certificate is marked as a CA, and can sign a revocation list.
       new x509.BasicConstraintsExtension(request.issuer === undefined, usages ? undefined : 0, true),
-      new x509.KeyUsagesExtension(usages ? digitalSignature : keyCertSign, true),
+      new x509.KeyUsagesExtension(usages ? leafUsage : keyCertSign, true),
       ...(usages
         ? [new x509.ExtendedKeyUsageExtension(usages.map((use) => x509.ExtendedKeyUsage[use]))]
         : []),

@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { loadMaterial } from "./load-material.ts";
+import { loadX509 } from "./load-x509.ts";
 import { selfSigned } from "./self-signed.ts";
 import { recordingLogger, TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
 import { TlsIdentity } from "./tls-identity.ts";
@@ -36,6 +37,17 @@ describe("a self-signed certificate", () => {
     assert.equal((await stat(keyFile)).mode & 0o777, 0o600);
     assert.equal(lines[0]?.msg, "automatically generate certificates");
     await loadMaterial(tlsDir.settings({ certFile, keyFile }));
+  });
+
+  it("has the key usages of etcd's", async () => {
+    const x509 = await loadX509();
+    const { certFile } = await generate("usages").files;
+    const certificate = new x509.X509Certificate(await readFile(certFile, "utf8"));
+    const { digitalSignature, keyEncipherment, cRLSign } = x509.KeyUsageFlags;
+    assert.equal(
+      certificate.getExtension(x509.KeyUsagesExtension)?.usages,
+      digitalSignature | keyEncipherment | cRLSign,
+    );
   });
 
   it("can be used to serve TLS clients", async () => {
