@@ -164,9 +164,9 @@ export function sharedLogOf({ metrics }: MemberState): SharedLogState | undefine
   return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
 }
 
-/** Undefined if the member has no witness or has not responded. */
-export const witnessSample = ({ metrics }: MemberState) =>
-  [...samplesIn(metrics)].find(({ name }) => name === "etclite_witness_reachable");
+/** Returns the sample `etclite_witness_NAME` of a member; undefined if it has no witness or has not responded. */
+export const witnessSample = ({ metrics }: MemberState, name: "reachable" | "can_take_over") =>
+  [...samplesIn(metrics)].find((sample) => sample.name === `etclite_witness_${name}`);
 
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isHealthy(state: MemberState): boolean | undefined {

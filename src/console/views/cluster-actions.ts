@@ -166,7 +166,7 @@ function moveLeader(member: Member): Promise<void> {
 /** Describes the cluster after its number of voters has changed by `change`. */
 function quorumAfter(change: number): string {
   const members = cluster.state?.members ?? [];
-  if (change > 0 && members.some((member) => witnessSample(member)?.value === 1))
+  if (change > 0 && members.some((member) => witnessSample(member, "can_take_over")?.value === 1))
     return "The request fails until the witness is removed, because a pair with a witness cannot have a third voter.";
   const voters = members.filter(({ member }) => !member.isLearner).length + change;
   const quorum = Math.floor(voters / 2) + 1;

@@ -92,10 +92,10 @@ const votersOf = (members: readonly MemberState[]) => members.filter(({ member }
 const quorumOf = (voters: readonly MemberState[]): number => Math.floor(voters.length / 2) + 1;
 
 function witnessFacts(members: readonly MemberState[]): Fact[] {
-  const [sample] = members.flatMap((member) => witnessSample(member) ?? []);
+  const [sample] = members.flatMap((member) => witnessSample(member, "reachable") ?? []);
   if (sample === undefined) return [];
   const cutOff = members
-    .filter((member) => witnessSample(member)?.value === 0)
+    .filter((member) => witnessSample(member, "reachable")?.value === 0)
     .map(nameOf)
     .join(" and ");
   return [
