@@ -40,7 +40,7 @@ export const clusterView: ViewFactory = () => {
     replace(
       summary,
       ...headline({ ...state, members }),
-      factList([...clusterFacts(state), ...healthFacts(members)]),
+      factList([...clusterFacts({ ...state, members }), ...healthFacts(members)]),
     );
     replace(alarms, alarmNotices(state.alarms, members));
     replace(
