@@ -104,12 +104,13 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
     const { method, headers } = request;
     const rejection = checkHost(headers, peer);
     if (rejection !== undefined) return rejection;
-    if (
-      options.hasClusterSecret &&
-      peer.certificateCommonName !== "root" &&
-      routedPath(request).startsWith("/debug")
-    )
-      return httpError("403 this path needs the certificate of root\n", 403);
+    if (routedPath(request).startsWith("/debug")) {
+      if (options.hasClusterSecret && peer.certificateCommonName !== "root")
+        return httpError("403 this path needs the certificate of root\n", 403);
+      // A profile is expensive, and a page's GET for an image or a frame has no `Origin`.
+      if (headers.get("sec-fetch-site")?.endsWith("-site") === true && !headers.has("origin"))
+        return httpError("403 another site may not request this path; open its URL directly\n", 403);
+    }
     if (!options.gateway) {
       // This precedes CORS, so that a browser's preflight for these paths fails too.
       if (disabledPaths.has(routedPath(request))) return gatewayDisabled();

@@ -205,6 +205,13 @@ describe("a member with a cluster secret", () => {
     assert.match((await asRoot("auth", "disable")).err, /cannot be disabled/);
   });
 
+  it("does not let another site request a debug path with root's certificate", async () => {
+    const rootPems = await issueFor(file, "root");
+    const from = (site: string) => send("/debug/vars", { ...rootPems, headers: { "sec-fetch-site": site } });
+    for (const site of ["none", "same-origin"]) assert.match(await from(site), /^200/);
+    for (const site of ["same-site", "cross-site"]) assert.match(await from(site), /^403/);
+  });
+
   it("lists an unusable secret as a problem until it is replaced", async () => {
     const [text, rootPems] = [readFileSync(file, "utf8"), await issueFor(file, "root")];
     const flags = Object.entries({ cacert: rootPems.ca[0], cert: rootPems.cert, key: rootPems.key }).map(
