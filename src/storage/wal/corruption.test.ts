@@ -86,16 +86,20 @@ describe("a WAL truncated within its last write", () => {
     }
   });
 
-  it("recovers the previous state if the write is zeroed from any byte onwards", async () => {
+  it("recovers the previous state if the write is zeroed from any byte onwards, or keeps it if little padding is missing", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const log = await writeLog(seed, 12, 1 << 20);
       const { path, end, state, before } = lastFlush(log);
       assert.ok(before !== undefined && before.path === path);
-      for (let cut = before.end; cut < end - 8; cut++) {
+      for (let cut = before.end; cut < end; cut++) {
         const content = log.disk.contentOf(path);
         content.fill(0, cut);
         const found = await openChanged(log, path, content, [before.state, state]);
-        assert.equal(found, before.state, `seed ${seed}, zeroed from ${cut} in ${path}`);
+        assert.equal(
+          found,
+          cut > end - 8 ? state : before.state,
+          `seed ${seed}, zeroed from ${cut} in ${path}`,
+        );
       }
     }
   });

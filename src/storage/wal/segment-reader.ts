@@ -7,12 +7,14 @@ import {
   type FrameHeader,
   frameHeaderBytes,
   frameTargetBytes,
+  paddingBytesMin,
   readFrameHeader,
   readSegmentHeader,
   type SegmentHeader,
   segmentHeaderBytes,
 } from "./format.ts";
 import { applyMask } from "./mask.ts";
+import { RecordKind } from "./records.ts";
 import type { SegmentName } from "./segment-name.ts";
 import { type BadFrame, classifyTail, type TornTail, viewOf } from "./tail.ts";
 import { WalCorruptError, withIoContext } from "./wal.ts";
@@ -141,10 +143,15 @@ export async function readFrame(
   const frame = await window.bytes(position, frameBytes);
   if (frame.length < frameBytes) return { position, salt, reason: "truncated frame", header };
   const view = viewOf(frame);
+  // A write that stopped within the last bytes of its padding has all its records, as the checksum then proves.
+  const zeros = paddingBytesMin - 1 - frame.subarray(-paddingBytesMin).findLastIndex((byte) => byte !== 0);
+  const writtenBytes = zeros < paddingBytesMin ? frameBytes - zeros : frameBytes;
   applyMask(view, frameBytes, header.mask);
+  frame.fill(RecordKind.end, writtenBytes);
   if ((await checksumOf(view, clock)) !== header.payloadChecksum) {
     // Restore the on-disk bytes, which the caller checks for unwritten sectors.
     applyMask(view, frameBytes, header.mask);
+    frame.fill(0, writtenBytes);
     return { position, salt, reason: "frame checksum mismatch", header };
   }
   return { header, payload: frame.subarray(frameHeaderBytes) };
