@@ -114,6 +114,8 @@ async function serve(
     await runMember({ config, logger, signal: stop.signal, onReady, onFatal: stop.fatal });
     return stop.signal.aborted ? await stop.requested : 0;
   } catch (cause) {
+    // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first one.
+    if (stop.signal.aborted && (await stop.requested) !== 0) return 1;
     const error = withLocation(cause, config.locations);
     logger.fatal("failed to start etcd", { error: messageOf(error) });
     return error instanceof ConfigError ? error.exitStatus : 1;

@@ -1,4 +1,5 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
+import { isMainThread } from "node:worker_threads";
 import { diagnoseDatabaseAccess } from "../../../lib/runtime/access-error.ts";
 import { SqliteCode, sqliteCodeOf } from "../../../lib/runtime/sqlite.ts";
 import {
@@ -45,7 +46,11 @@ export function toBackendError(error: unknown, file: string): Error {
     }
     case SqliteCode.shmMap:
       return noSharedMemory(file, error);
-    case SqliteCode.ioError:
+    case SqliteCode.ioError: {
+      // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could block the event loop.
+      const reason = isMainThread || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
+      return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
+    }
     case SqliteCode.busy:
       return new BackendIoError(file, error.message, false, error);
     default:
