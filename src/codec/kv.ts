@@ -4,7 +4,7 @@
  * IDs are bigints, because they use all 64 bits.
  *
  * These messages have hand-written codecs because they are encoded and decoded hundreds of thousands of times
- * per second. All others use `@bufbuild/protobuf` (messages.ts). The tests compare each codec with the
+ * per second. All others use messages.ts; see DESIGN.md. The tests compare each codec with the
  * generated code, byte for byte.
  */
 import type { LeaseId } from "../lib/ids.ts";
