@@ -57,9 +57,9 @@ describe("DirectoryTarget", () => {
     assert.deepEqual(await listAll(target), []);
   });
 
-  it("follows a symbolic link to its directory, and none below it", async () => {
-    // Creating a link needs a privilege there.
-    if (process.platform === "win32") return;
+  it("follows a symbolic link to its directory, and none below it", {
+    skip: process.platform === "win32" && "links need a privilege on Windows",
+  }, async () => {
     const [dir, real, outside] = [await freshDir(), dirname(await freshDir()), dirname(await freshDir())];
     await symlink(real, dir);
     await writeFile(join(outside, "key.part"), "secret");

@@ -19,6 +19,7 @@ export interface NpmBinary {
 export const bun: NpmBinary = { name: "bun", version: manifest.devDependencies.bun };
 export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
 export const node: NpmBinary = { name: "node", version: "24.21.0" };
+export const betterSqlite3: NpmBinary = { name: "better-sqlite3", version: "13.2.0" };
 export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
 
 /** Returns the version that the registry tags as `latest`. */
@@ -27,10 +28,15 @@ export async function latestVersion({ name }: NpmBinary): Promise<string> {
 }
 
 /** Returns the path of the executable, installing it if necessary. */
-export async function fetchBinary({ name, version, command = name }: NpmBinary): Promise<string> {
+export async function fetchBinary(tool: NpmBinary): Promise<string> {
+  return join(await fetchPackage(tool), "node_modules", ".bin", tool.command ?? tool.name);
+}
+
+/** Returns the directory of a project that has only this dependency, installing it if necessary. */
+export async function fetchPackage({ name, version, command = name }: NpmBinary): Promise<string> {
   const dir = join(toolsDir, `${command}-${version}`);
-  const binary = join(dir, "node_modules", ".bin", command);
-  if (existsSync(binary)) return binary;
+  // npm writes this file last.
+  if (existsSync(join(dir, "node_modules", ".package-lock.json"))) return dir;
   mkdirSync(dir, { recursive: true });
   const wanted = {
     private: true,
@@ -41,5 +47,5 @@ export async function fetchBinary({ name, version, command = name }: NpmBinary):
   console.error(`fetching ${name} ${version}`);
   const args = ["install", "--no-audit", "--no-fund", "--loglevel=error"];
   await mustExec("npm", args, { cwd: dir, timeoutMs: 300_000 });
-  return binary;
+  return dir;
 }

@@ -17,6 +17,7 @@ const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-rep
 
 const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);
+const testFile = (source: Source): boolean => source.path.endsWith(".test.ts");
 const pure = (source: Source): boolean =>
   product(source) && pureDirs.includes(componentOf(source.path) as string);
 const productOutsideRuntime = (source: Source): boolean =>
@@ -125,9 +126,17 @@ export const bans: readonly Ban[] = [
     in: "code and strings",
   },
   {
-    pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|skip|todo): /,
-    reason: "tests must not be skipped or focused",
-    where: (source) => /\.test\.ts$/.test(source.path),
+    pattern:
+      /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:(?:only|todo): |skip:(?![^,}]*&&\s+"[^"]))/,
+    reason: 'tests must not be focused, and are skipped only with { skip: condition && "reason" }',
+    where: (source) => testFile(source) && source.path !== "test/tidy/checkers.test.ts",
+    in: "code and strings",
+  },
+  {
+    pattern:
+      /\bif \(.*\b(?:process\.(?:platform|versions|getuid)|is(?:Root|Deno|Bun)|existsSync)\b.*\)\s+return;/,
+    reason: 'a test that returns early counts as passed; use { skip: condition && "reason" }',
+    where: testFile,
     in: "code",
   },
   {

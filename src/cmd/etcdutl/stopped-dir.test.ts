@@ -275,8 +275,7 @@ describe("utl run as root on another user's directory", () => {
   // Only root can change file ownership.
   const isRoot = process.getuid?.() === 0;
 
-  it("creates no root-owned files", async () => {
-    if (!isRoot) return;
+  it("creates no root-owned files", { skip: !isRoot && "needs root" }, async () => {
     for (const argv of [["check", "--data-dir"], ["defrag", "--data-dir"], ["hashkv"]]) {
       const dir = await stopped();
       for (const end of ["-wal", "-shm"])
@@ -289,8 +288,9 @@ describe("utl run as root on another user's directory", () => {
     }
   });
 
-  it("creates data directories owned by the owner of the enclosing directory", async () => {
-    if (!isRoot) return;
+  it("creates data directories owned by the owner of the enclosing directory", {
+    skip: !isRoot && "needs root",
+  }, async () => {
     const existing = (name: string): string => {
       const dir = join(root, name);
       mkdirSync(dir);

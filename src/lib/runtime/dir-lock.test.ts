@@ -85,8 +85,9 @@ describe("lockDir", () => {
     lock.release();
   });
 
-  it("reports the path and the user ID when the lock file is not accessible", async () => {
-    if (process.platform === "win32") return;
+  it("reports the path and the user ID when the lock file is not accessible", {
+    skip: process.platform === "win32" && "needs POSIX permissions",
+  }, async () => {
     const dir = createDir("denied");
     (await lockDir(dir)).release();
     const path = join(dir, lockFileName);

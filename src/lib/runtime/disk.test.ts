@@ -48,27 +48,26 @@ describe("nodeDisk", () => {
     await again.close();
   });
 
-  // Requires /proc.
-  if (process.platform === "linux") {
-    it("uses O_DSYNC for durable writes, except on Deno", async () => {
-      const path = join(root, "dsync");
-      const file = await nodeDisk.open(path, "create");
-      await file.writeDurably(Uint8Array.from([1]), 0);
-      const flags: number[] = [];
-      for (const fd of readdirSync("/proc/self/fd")) {
-        try {
-          if (readlinkSync(`/proc/self/fd/${fd}`) !== path) continue;
-        } catch {
-          continue; // the descriptor that readdir used
-        }
-        const info = readFileSync(`/proc/self/fdinfo/${fd}`, "utf8");
-        flags.push(Number.parseInt(/flags:\s+([0-7]+)/.exec(info)![1]!, 8));
+  it("uses O_DSYNC for durable writes, except on Deno", {
+    skip: process.platform !== "linux" && "needs /proc",
+  }, async () => {
+    const path = join(root, "dsync");
+    const file = await nodeDisk.open(path, "create");
+    await file.writeDurably(Uint8Array.from([1]), 0);
+    const flags: number[] = [];
+    for (const fd of readdirSync("/proc/self/fd")) {
+      try {
+        if (readlinkSync(`/proc/self/fd/${fd}`) !== path) continue;
+      } catch {
+        continue; // the descriptor that readdir used
       }
-      const dsync = flags.filter((flag) => (flag & 0o10000) !== 0).length;
-      assert.equal(dsync, process.versions["deno"] === undefined ? 1 : 0);
-      await file.close();
-    });
-  }
+      const info = readFileSync(`/proc/self/fdinfo/${fd}`, "utf8");
+      flags.push(Number.parseInt(/flags:\s+([0-7]+)/.exec(info)![1]!, 8));
+    }
+    const dsync = flags.filter((flag) => (flag & 0o10000) !== 0).length;
+    assert.equal(dsync, process.versions["deno"] === undefined ? 1 : 0);
+    await file.close();
+  });
 
   it("writes aligned and unaligned ranges on any file system", async () => {
     const path = join(root, "sectors");

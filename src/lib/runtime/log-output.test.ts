@@ -72,8 +72,9 @@ describe("log output", () => {
     });
   });
 
-  it("starts a new line after one truncated by a full disk", async () => {
-    if (process.platform === "win32") return; // no ulimit
+  it("starts a new line after one truncated by a full disk", {
+    skip: process.platform === "win32" && "needs ulimit",
+  }, async () => {
     // A file size limit causes a short write and then an error, like a full disk.
     const path = join(dir, "cut.log");
     const script = join(dir, "cut.mjs");

@@ -49,41 +49,41 @@ describe("lookupHost", () => {
   });
 
   // Other runtimes use the system resolver, which occupies at most half of the thread pool.
-  if (process.platform === "linux" && process.versions.bun !== undefined) {
-    it("does not block file I/O while the DNS server is unresponsive", async () => {
-      const silent = createSocket("udp4");
-      const questions: [Buffer, AddressInfo][] = [];
-      const allReceived = Promise.withResolvers<void>();
-      const names = Array.from({ length: 32 }, (_, i) => `name-${i}.test.`);
-      silent.on("message", (question, from) => {
-        questions.push([question, from as unknown as AddressInfo]);
-        if (questions.length === names.length) allReceived.resolve();
-      });
-      silent.bind(0, "127.0.0.1");
-      await once(silent, "listening");
-      const servers = getServers();
-      setServers([`127.0.0.1:${silent.address().port}`]);
-      let known = 0;
-      const lookups = names.map((name) =>
-        lookupHost(name).then(
-          () => known++,
-          () => known++,
-        ),
-      );
-      await allReceived.promise;
-      await readFile(import.meta.filename);
-      assert.equal(known, 0, "the file was read before any lookup completed");
-      // Complete each lookup with NXDOMAIN.
-      const sendNxdomain = (question: Buffer, { port, address }: AddressInfo): void => {
-        const response = Buffer.from(question);
-        response.writeUInt16BE(0x8183, 2);
-        silent.send(response, port, address);
-      };
-      silent.on("message", (question, from) => sendNxdomain(question, from as unknown as AddressInfo));
-      for (const [question, from] of questions) sendNxdomain(question, from);
-      await Promise.all(lookups);
-      setServers(servers);
-      silent.close();
+  it("does not block file I/O while the DNS server is unresponsive", {
+    skip: (process.platform !== "linux" || !process.versions.bun) && "needs Bun on Linux",
+  }, async () => {
+    const silent = createSocket("udp4");
+    const questions: [Buffer, AddressInfo][] = [];
+    const allReceived = Promise.withResolvers<void>();
+    const names = Array.from({ length: 32 }, (_, i) => `name-${i}.test.`);
+    silent.on("message", (question, from) => {
+      questions.push([question, from as unknown as AddressInfo]);
+      if (questions.length === names.length) allReceived.resolve();
     });
-  }
+    silent.bind(0, "127.0.0.1");
+    await once(silent, "listening");
+    const servers = getServers();
+    setServers([`127.0.0.1:${silent.address().port}`]);
+    let known = 0;
+    const lookups = names.map((name) =>
+      lookupHost(name).then(
+        () => known++,
+        () => known++,
+      ),
+    );
+    await allReceived.promise;
+    await readFile(import.meta.filename);
+    assert.equal(known, 0, "the file was read before any lookup completed");
+    // Complete each lookup with NXDOMAIN.
+    const sendNxdomain = (question: Buffer, { port, address }: AddressInfo): void => {
+      const response = Buffer.from(question);
+      response.writeUInt16BE(0x8183, 2);
+      silent.send(response, port, address);
+    };
+    silent.on("message", (question, from) => sendNxdomain(question, from as unknown as AddressInfo));
+    for (const [question, from] of questions) sendNxdomain(question, from);
+    await Promise.all(lookups);
+    setServers(servers);
+    silent.close();
+  });
 });

@@ -29,8 +29,9 @@ describe("the data directory", () => {
     assert.deepEqual(lines, []);
   });
 
-  it("causes a warning if other users can read it", async () => {
-    if (process.platform === "win32") return;
+  it("causes a warning if other users can read it", {
+    skip: process.platform === "win32" && "needs POSIX permissions",
+  }, async () => {
     const open = join(dir, "open");
     await ensureAccessibleDir("member", open, logger);
     await chmod(open, 0o750);
@@ -41,8 +42,11 @@ describe("the data directory", () => {
     assert.match(error, /exist, but the permission is "drwxr-x---"\. The recommended permission is/);
   });
 
-  it("is rejected, naming the user, if it is not writable", async () => {
-    if (process.platform === "win32" || process.getuid?.() === 0) return;
+  it("is rejected, naming the user, if it is not writable", {
+    skip:
+      (process.platform === "win32" || process.getuid?.() === 0) &&
+      "needs POSIX permissions and a user other than root",
+  }, async () => {
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o500 });
     await assert.rejects(ensureAccessibleDir("data", join(closed, "below"), logger), {

@@ -96,8 +96,15 @@ describe("a port that requires client certificates", () => {
     const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
     const any = withChain(await intermediate.issue({ usage: "any" }), intermediate);
     assert.deepEqual(await responses([root], [any], { crlFile }), twice(undefined));
-    // Node 24 discards a client's intermediates when it accepts the chain itself (nodejs/node#65579).
-    if (!("bun" in process.versions || "deno" in process.versions)) return;
+  });
+
+  it("rejects an ordinary certificate issued by a revoked CA", {
+    skip:
+      !(process.versions.bun || process.versions["deno"]) &&
+      "Node 24 discards the intermediates of a chain that it accepts (nodejs/node#65579)",
+  }, async () => {
+    const [{ serialNumber }] = certificatesIn(intermediate.cert) as [X509Certificate];
+    const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
     assert.deepEqual(
       await responses([root], [withChain(await intermediate.issue({}), intermediate)], { crlFile }),
       twice(undefined),

@@ -186,7 +186,7 @@ describe("a port with TLS", () => {
     }
   });
 
-  it("enforces TLS versions and cipher suites", async () => {
+  it("enforces TLS versions", async () => {
     const { cert } = authority;
     await withPort(dir.settings({ minVersion: "TLSv1.3" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.3");
@@ -196,7 +196,10 @@ describe("a port with TLS", () => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.2");
       assert.equal((await port.attempt({ ca: cert, minVersion: "TLSv1.3" })).response, undefined);
     });
-    if (isDeno) return; // On Deno, check-runtime.ts rejects cipher suites at startup.
+  });
+
+  it("enforces cipher suites", { skip: isDeno && "check-runtime.ts rejects them on Deno" }, async () => {
+    const { cert } = authority;
     const cipherSuites = ["ECDHE-ECDSA-CHACHA20-POLY1305"];
     await withPort(dir.settings({ cipherSuites }), async (port) => {
       const old = { ca: cert, maxVersion: "TLSv1.2" as const };

@@ -47,10 +47,9 @@ describe("a real S3 server", () => {
     );
   });
 
-  // SeaweedFS ignores storage classes.
-  if (process.env["BACKUP_SERVER"] !== "LocalStack") return;
-
-  it("reports an archived object", async () => {
+  it("reports an archived object", {
+    skip: process.env["BACKUP_SERVER"] !== "LocalStack" && "SeaweedFS ignores storage classes",
+  }, async () => {
     const Key = `${prefix}/archive/a`;
     await client.send(new PutObjectCommand({ Bucket, Key, Body: "a", StorageClass: "GLACIER" }));
     await assert.rejects(readAll(await open("archive"), "a"), { isArchived: true, isMissing: false });

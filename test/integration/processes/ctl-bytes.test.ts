@@ -75,9 +75,10 @@ describe("invalid UTF-8 bytes", () => {
   });
 });
 
-it("reports an output write error without a stack trace", slow, async () => {
-  // Only Linux has /dev/full.
-  if (process.platform !== "linux") return;
+it("reports an output write error without a stack trace", {
+  ...slow,
+  skip: process.platform !== "linux" && "needs /dev/full",
+}, async () => {
   const { binary, leadingArgs = [] } = sourceCommand();
   const script = '"$@" ctl help > /dev/full';
   const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs]);

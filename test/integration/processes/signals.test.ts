@@ -10,8 +10,10 @@ import { ClusterMember } from "../../framework/cluster/member.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-signals-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-it("a server keeps running after signals that it ignores", { timeout: 120_000 }, async () => {
-  if (process.platform === "win32") return;
+it("a server keeps running after signals that it ignores", {
+  timeout: 120_000,
+  skip: process.platform === "win32" && "needs POSIX signals",
+}, async () => {
   const member = await ClusterMember.create("m", { dir });
   member.start(flagsOf([member]));
   await member.ready();

@@ -9,13 +9,23 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { exec } from "../../framework/exec.ts";
 import { repository, toolsDir } from "../../framework/paths.ts";
-import { bun, deno, fetchBinary, latestVersion, type NpmBinary, node } from "../../framework/runtimes.ts";
+import {
+  betterSqlite3,
+  bun,
+  deno,
+  fetchBinary,
+  fetchPackage,
+  latestVersion,
+  type NpmBinary,
+  node,
+} from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { batchesOf, runsOn } from "./selection.ts";
 
 interface Counts {
   passed: number;
   failed: number;
+  skipped: number;
 }
 
 interface Runtime extends NpmBinary {
@@ -38,26 +48,22 @@ const runtimes: readonly Runtime[] = [
     ...bun,
     test: ["test", "--timeout=120000", "--only-failures"],
     failures: /^\S+\.test\.ts:$/m,
-    counts: (output) => countsOf(output, /^ *(\d+) pass$/m, /^ *(\d+) fail$/m),
+    counts: (output) => countsOf(output, /^ *(\d+) pass$/m, /^ *(\d+) skip$/m, /^ *(\d+) fail$/m),
   },
   {
     ...deno,
     test: ["test", "-A", "--no-check", "--quiet"],
     failures: /^ ERRORS $/m,
-    // Parses "ok | 12 passed (30 steps) | 0 failed (1s)". Deno counts a `describe` as a test and its contents
+    // Parses "ok | 12 passed (30 steps) | 0 failed | 1 ignored (1s)". Deno counts a `describe` as a test and its contents
     // as steps.
     counts: (output) => {
-      const last = [
-        ...output.matchAll(/(\d+) passed(?: \((\d+) steps?\))? \| (\d+) failed(?: \((\d+) steps?\))?/g),
-      ].at(-1);
-      if (!last) return undefined;
-      const [passed, passedSteps, failed, failedSteps] = last.slice(1).map((n) => Number(n ?? 0)) as [
-        number,
-        number,
-        number,
-        number,
-      ];
-      return { passed: passed + passedSteps, failed: failed + failedSteps };
+      const summary = output.match(/\d+ passed.* \| \d+ failed.*/g)?.at(-1);
+      if (summary === undefined) return undefined;
+      const count = (word: string) => {
+        const [, tests = 0, steps = 0] = new RegExp(`(\\d+) ${word}(?: \\((\\d+) step)?`).exec(summary) ?? [];
+        return Number(tests) + Number(steps);
+      };
+      return { passed: count("passed"), failed: count("failed"), skipped: count("ignored") };
     },
   },
   {
@@ -69,16 +75,17 @@ const runtimes: readonly Runtime[] = [
       `--import=${new URL("./exit-after-tests.ts", import.meta.url)}`,
     ],
     failures: /^✖ failing tests:/m,
-    counts: (output) => countsOf(output, /^ℹ pass (\d+)/m, /^ℹ fail (\d+)/m, /^ℹ cancelled (\d+)/m),
+    counts: (output) =>
+      countsOf(output, /^ℹ pass (\d+)/m, /^ℹ skipped (\d+)/m, /^ℹ fail (\d+)/m, /^ℹ cancelled (\d+)/m),
   },
 ];
 
-/** Each pattern captures one count. Returns undefined if any is missing from `output`. */
-function countsOf(output: string, passes: RegExp, ...failures: RegExp[]): Counts | undefined {
+/** Each pattern captures one count. Returns undefined if any but `skips` is missing from `output`. */
+function countsOf(output: string, passes: RegExp, skips: RegExp, ...failures: RegExp[]): Counts | undefined {
   const count = (pattern: RegExp) => Number(pattern.exec(output)?.[1]);
   const passed = count(passes);
   const failed = failures.reduce((total, pattern) => total + count(pattern), 0);
-  return Number.isNaN(passed + failed) ? undefined : { passed, failed };
+  return Number.isNaN(passed + failed) ? undefined : { passed, failed, skipped: count(skips) || 0 };
 }
 
 const { values: options, positionals } = parseArgs({
@@ -115,8 +122,10 @@ const selected = runtimes.filter(({ name }) =>
   options.only === undefined ? options.latest || name !== "bun" : options.only === name,
 );
 const runs = await Promise.all(
-  selected.map(async (runtime) => ({ ...(await locate(runtime)), passed: 0, failed: 0 })),
+  selected.map(async (runtime) => ({ ...(await locate(runtime)), passed: 0, failed: 0, skipped: 0 })),
 );
+// Node alone can use this driver. The package contains its compiled addon.
+const addonDir = selected.some(({ name }) => name === "node") ? await fetchPackage(betterSqlite3) : undefined;
 if (options.install) process.exit(0);
 
 const dir = scratchDir("runtimes");
@@ -138,6 +147,7 @@ const work = async (): Promise<void> => {
     const counts = await runBatch(run.runtime, run.binary, batch);
     run.passed += counts.passed;
     run.failed += counts.failed;
+    run.skipped += counts.skipped;
     durations.push({
       name: `${nameOf(batch)} on ${run.runtime.name}`,
       seconds: (performance.now() - startMs) / 1000,
@@ -150,10 +160,11 @@ console.log("slowest files:");
 for (const { name, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10)) {
   console.log(`${seconds.toFixed(1).padStart(7)} s  ${name}`);
 }
-for (const { runtime, passed, failed } of runs) {
-  console.log(`${runtime.name} ${runtime.version}: ${passed} passed, ${failed} failed`);
+for (const { runtime, passed, failed, skipped } of runs) {
+  console.log(`${runtime.name} ${runtime.version}: ${passed} passed, ${failed} failed, ${skipped} skipped`);
 }
 const sum = (count: keyof Counts): number => runs.reduce((total, run) => total + run[count], 0);
+console.log(`${sum("skipped")} skipped`);
 console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
 process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
 
@@ -173,7 +184,10 @@ function nameOf(batch: readonly string[]): string {
 async function runBatch(runtime: Runtime, binary: string, batch: readonly string[]): Promise<Counts> {
   const entry = join(dir, `${++batchCount}.test.ts`);
   writeFileSync(entry, batch.map((file) => `import "${pathToFileURL(join(repository, file))}";\n`).join(""));
-  const result = await exec(binary, [...runtime.test, entry], {
+  const hasDriverTests =
+    runtime.name === "node" && batch.some((file) => /\/sqlite(-backend)?\.test/.test(file));
+  const preload = hasDriverTests ? [`--import=${new URL("./with-better-sqlite3.ts", import.meta.url)}`] : [];
+  const result = await exec(binary, [...runtime.test, ...preload, entry], {
     cwd: repository,
     timeoutMs: fileMsMax,
     env: {
@@ -181,11 +195,12 @@ async function runBatch(runtime: Runtime, binary: string, batch: readonly string
       // The caches keep each process from recompiling the same modules.
       DENO_DIR: join(toolsDir, "deno-cache"),
       NODE_COMPILE_CACHE: join(toolsDir, "node-compile-cache"),
+      BETTER_SQLITE3_PROJECT: addonDir,
       NO_COLOR: "1",
     },
   });
   const output = result.stdout + result.stderr;
-  const counts = runtime.counts(output) ?? { passed: 0, failed: 1 };
+  const counts = runtime.counts(output) ?? { passed: 0, failed: 1, skipped: 0 };
   // A non-zero exit status counts as a failure even if no test was reported as failed.
   if (result.status !== 0 && counts.failed === 0) counts.failed = 1;
   if (counts.failed > 0) {

@@ -12,8 +12,7 @@ import { type CtlResult, ctl } from "../testing/run-ctl.ts";
 
 const kv = { key: Buffer.from("k"), value: Buffer.from("old"), mod_revision: 7n };
 
-describe("edit", () => {
-  if (process.platform === "win32") return; // Windows has no /bin/sh
+describe("edit", { skip: process.platform === "win32" && "needs /bin/sh" }, () => {
   let dir = "";
   const { TMPDIR } = process.env;
   before(() => {

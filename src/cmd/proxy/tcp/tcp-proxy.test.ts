@@ -136,9 +136,9 @@ describe("TcpProxy", () => {
     assert.equal(await exchange(proxy.port, "hello").catch(() => ""), "");
   });
 
-  it("enables TCP keepalive on both sides", async () => {
-    // Only Linux exposes the timers.
-    if (!existsSync(tcpTable)) return;
+  it("enables TCP keepalive on both sides", {
+    skip: !existsSync(tcpTable) && "only Linux exposes the timers",
+  }, async () => {
     const one = await namedEcho("one");
     const proxy = await proxyTo([endpoint(one.port)]);
     const socket = connect({ port: proxy.port, host: "127.0.0.1" });

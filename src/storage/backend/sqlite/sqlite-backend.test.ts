@@ -42,8 +42,9 @@ it("has a driver on every runtime", () => {
   assert.ok(drivers.includes(preferred));
 });
 
-it("makes its files accessible only to the owner", async () => {
-  if (process.platform === "win32") return; // no POSIX permissions
+it("makes its files accessible only to the owner", {
+  skip: process.platform === "win32" && "needs POSIX permissions",
+}, async () => {
   const dir = join(tempDir, "private");
   const store = await openSqliteBackend({ dir });
   await store.write(new HistoryBuilder().put("secret").memtable());

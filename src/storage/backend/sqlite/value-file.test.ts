@@ -200,8 +200,9 @@ it("releases the blocks of a memtable that the database has no space for", async
   assert.deepEqual((await checkStore(dir)).problems, []);
 });
 
-it("reports a full disk if the value file cannot grow", async () => {
-  if (!existsSync("/dev/full")) return; // only Linux has a device that is always full
+it("reports a full disk if the value file cannot grow", {
+  skip: !existsSync("/dev/full") && "needs /dev/full",
+}, async () => {
   const dir = newDir();
   symlinkSync("/dev/full", valuesIn(dir));
   const store = await openLocally(dir);
