@@ -1,11 +1,21 @@
 /**
- * Builds dist/npm, the contents of the npm package, as part of `npm pack`: the type declarations and a few
+ * `npm run pack` builds the npm package, dist/etclite-VERSION.tgz. Its code is in dist/npm: the type declarations and a few
  * JavaScript bundles. Dependencies are inlined so that `npx etclite` downloads one package and opens few
  * files.
  */
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import manifest from "../package.json" with { type: "json" };
 import { protoFiles } from "../src/codec/gen/descriptors.ts";
 import { workerPaths } from "../src/lib/runtime/start-worker.ts";
 import { keepReachable } from "./package-types.ts";
@@ -68,6 +78,19 @@ async function writeEntryPoints(dir: string): Promise<void> {
   );
 }
 
+/** Packs a copy of the files with a manifest of its own: the package bundles its dependencies, and cannot run the clone's scripts. */
+function pack(): void {
+  const stage = join(root, "dist", "package");
+  rmSync(stage, { recursive: true, force: true });
+  for (const path of globSync([...manifest.files, "README.md", "LICENSE"], { cwd: root }))
+    cpSync(join(root, path), join(stage, path), { recursive: true });
+  const omitted = ["private", "scripts", "dependencies", "devDependencies", "allowScripts"];
+  const published = Object.fromEntries(Object.entries(manifest).filter(([key]) => !omitted.includes(key)));
+  writeFileSync(join(stage, "package.json"), `${JSON.stringify(published, undefined, 2)}\n`);
+  run("npm", "pack", stage, "--pack-destination=dist", "--loglevel=warn");
+  rmSync(stage, { recursive: true });
+}
+
 rmSync(out, { recursive: true, force: true });
 run(join(root, "node_modules", ".bin", "tsc"), "-p", "src/embed/npm/tsconfig.package.json");
 const types = join(out, "types");
@@ -126,3 +149,4 @@ run(
   ...protoFiles.map(({ name }) => `--path=proto/${name}`),
 );
 copyFileSync(join(root, "src", "codec", "gen", "openapi.json"), join(out, "openapi.json"));
+pack();

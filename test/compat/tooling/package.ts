@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { protoFiles } from "../../../src/codec/gen/descriptors.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
 import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
+import { pack, tarball } from "../../framework/npm-package.ts";
 import { repository } from "../../framework/paths.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { npmProject, type ToolingSuite } from "./tools.ts";
@@ -15,16 +16,13 @@ import { npmProject, type ToolingSuite } from "./tools.ts";
 const bin = (name: string) => join(repository, "node_modules", ".bin", name);
 
 export async function checkPackage({ binary, dir, report }: ToolingSuite): Promise<void> {
-  const packed = await mustExec("npm", ["pack", "--pack-destination", dir], {
-    cwd: repository,
-    timeoutMs: 300_000,
-  });
+  await pack();
   const cwd = join(dir, "project");
   const { dependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
   const pinned = ["@bufbuild/protobuf", "@connectrpc/connect", "@connectrpc/connect-web"].map(
     (name) => `${name}@${dependencies[name]}`,
   );
-  await npmProject(cwd, [join(dir, packed.stdout.trim().split("\n").at(-1)!), ...pinned, "grpc-web@2.1.1"]);
+  await npmProject(cwd, [tarball, ...pinned, "grpc-web@2.1.1"]);
   const server = await ServerProcess.ready({ binary, dir: join(dir, "package") });
 
   await report.check(

@@ -8,6 +8,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { delimiter, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
+import { pack, tarball } from "../../framework/npm-package.ts";
 import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
 import { deno, fetchBinary, node } from "../../framework/runtimes.ts";
@@ -23,7 +24,7 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- package [options]
-  --lint          run only the static checks, on the existing build of \`npm run prepack\`
+  --lint          run only the static checks, on the existing build of \`npm run pack\`
   --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"`);
   process.exit(0);
 }
@@ -32,37 +33,23 @@ const dir = scratchDir("package");
 const modules = join(dir, "node_modules");
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 
-const packed = await mustExec(
-  "npm",
-  ["pack", "--pack-destination", dir, `--ignore-scripts=${options.lint ?? false}`],
-  {
-    cwd: repository,
-    timeoutMs: 300_000,
-  },
-);
-const archive = packed.stdout.trim().split("\n").at(-1) ?? "";
-if (options.lint)
-  await mustExec(process.execPath, ["scripts/strip-dependencies.ts", join(dir, archive)], {
-    cwd: repository,
-  });
+if (!options.lint) await pack();
 writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
 writeFileSync(join(dir, "use.js"), librarySample);
 writeFileSync(join(dir, "typed.ts"), typedSample);
 
 await report.check("installs offline as a single package without install scripts", async () => {
-  const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", join(dir, archive)];
+  const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", tarball];
   await mustExec("npm", args, { cwd: dir });
   assert.deepEqual(
     readdirSync(modules).filter((name) => !name.startsWith(".")),
     ["etclite"],
   );
   const { scripts } = JSON.parse(readFileSync(join(modules, "etclite", "package.json"), "utf8"));
-  // npm warns about each of these.
-  for (const name of ["preinstall", "install", "postinstall", "prepare"])
-    assert.equal(scripts[name], undefined);
+  assert.equal(scripts, undefined);
 });
 
-await lintPackage(join(dir, archive), join(modules, "etclite"), report);
+await lintPackage(tarball, join(modules, "etclite"), report);
 if (options.lint) {
   report.finish();
   process.exit();

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { killOnExit, mustExec } from "../../../framework/exec.ts";
 import { httpGet } from "../../../framework/http.ts";
+import { pack, tarball } from "../../../framework/npm-package.ts";
 import { repository } from "../../../framework/paths.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { eventually } from "../../../framework/report.ts";
@@ -31,8 +32,7 @@ export async function startRegistry(dir: string): Promise<string> {
   // npm requires a token to publish, even if the registry does not.
   const flags = ["--registry", url, `--//127.0.0.1:${port}/:_authToken=nobody`, "--loglevel=error"];
   const options = { cwd: repository, timeoutMs: 300_000 };
-  const packed = await mustExec("npm", ["pack", "--pack-destination", dir], options);
-  const tarball = join(dir, packed.stdout.trim().split("\n").at(-1) ?? "");
+  await pack();
   await mustExec("npm", ["publish", tarball, ...flags], options);
   return url;
 }
