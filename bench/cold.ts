@@ -61,7 +61,7 @@ const columns: readonly Column<"perSecond" | "cpuMs">[] = [
 ];
 
 export function cold(context: Context, variant = ""): Promise<void> {
-  const { workloads: selected, shapes: chosen = [shapes.plain, shapes.single] } = context.applications;
+  const { workloads: selected, shapes: chosen = [shapes.plain] } = context.applications;
   const comparisons = chosen.map((shape) => ({
     title: `Fresh servers: ${shape.title}${variant}`,
     settings: describeSettings(context, [`Rounds: ${context.rounds}, without warm-up`]),

@@ -38,6 +38,16 @@ interface Goal {
   readonly max?: number;
 }
 
+interface Summary {
+  readonly median: number | undefined;
+  readonly figures: readonly number[];
+}
+
+export interface RecordedMetric extends Metric {
+  readonly ours: Summary;
+  readonly etcd?: Summary;
+}
+
 export class Results {
   readonly baseline: SubjectName;
   readonly #sections: string[] = [];
@@ -143,7 +153,7 @@ export class Results {
     return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, value, ratio)];
   }
 
-  json(): unknown {
+  json(): RecordedMetric[] {
     return [...this.#metrics.values()].map((metric) => ({
       ...metric,
       [this.baseline]: this.#summary(metric.title, this.baseline),
@@ -155,7 +165,7 @@ export class Results {
     }));
   }
 
-  #summary(title: string, subject: SubjectName): unknown {
+  #summary(title: string, subject: SubjectName): Summary {
     return { median: this.median(title, subject), figures: this.#samples.get(`${title}/${subject}`) ?? [] };
   }
 }

@@ -2,16 +2,18 @@
  * `npm run bench`: measures etcd and etclite alternately in one run and prints a table with the ratio for
  * each metric.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { mustExec } from "../test/framework/exec.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
 import { tool } from "../test/framework/tools.ts";
 import { applicationNames } from "./applications.ts";
 import { coldNames } from "./cold.ts";
 import type { Context, Subject } from "./context.ts";
 import { shapes } from "./deployment.ts";
+import { drawChart, record } from "./publish.ts";
 import { Results } from "./results.ts";
 import { publishedNames, workloads } from "./workloads.ts";
 
@@ -60,7 +62,7 @@ ${commonHelp}
   --minutes N     duration of the steady or quiet load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
-  --page          also replace the results in docs/reference/performance.md
+  --page          also record the results, and regenerate docs/reference/performance.md and the README's chart
   --json FILE     also write the results to FILE as JSON
 
 Options of cold, applications and protocols:
@@ -144,10 +146,12 @@ console.log(`\n${source}\n`);
 const goals = context.results.goals();
 console.log(options.goals ? goals.text : context.results.markdown());
 if (options.page) {
-  const page = new URL("../docs/reference/performance.md", import.meta.url);
-  const heading = "## Results\n";
-  const [introduction] = readFileSync(page, "utf8").split(heading);
-  writeFileSync(page, `${introduction}${heading}\n${source}\n\n${context.results.markdown()}\n`);
+  const { stdout } = await mustExec(etclite.binary, ["--version"]);
+  const build = stdout.match(/^(?:etclite Build|Git SHA): .*/gm)?.join(". ");
+  const run = `${build}. Rounds: ${context.rounds}.${options.quick ? " A smoke test, not a measurement." : ""}`;
+  record({ source: [source, run], metrics: context.results.json() }, context.results.markdown());
+  // The page names a failed workload, but the chart's means would hide it.
+  if (!process.exitCode) drawChart();
 }
 if (options.json !== undefined) {
   writeFileSync(options.json, `${JSON.stringify(context.results.json(), null, 2)}\n`);

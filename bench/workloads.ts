@@ -30,14 +30,11 @@ interface Workload {
 export const publishedNames = [
   "kubernetes",
   "cold",
-  "cold-limit",
   "applications",
-  "value-sizes",
   "startup",
-  "quiet",
   "memory",
   "start",
-  "shared-log",
+  "failover",
 ];
 
 export const workloads: readonly Workload[] = [
