@@ -10,7 +10,7 @@ export const outdated = ({ guarantees, results }: Proof, code: string): Guarante
 
 /**
  * Returns a message for each guarantee that prevents a release. A failed run, even if a later one passed, is accepted only if
- * the limitations in `readme` have the guarantee's title in bold: plain words such as "Raft" occur there for other reasons.
+ * the limitations in `readme` describe it. The title, which means nothing to a new reader, follows the sentence in a comment.
  */
 export function releaseBlockers(proof: Proof, code: string, readme: string): string[] {
   const stale = outdated(proof, code);
@@ -18,7 +18,8 @@ export function releaseBlockers(proof: Proof, code: string, readme: string): str
   return proof.guarantees.flatMap((guarantee) => {
     const { title, command } = guarantee;
     if (stale.includes(guarantee)) return `${title}: no result for the current code; run npm run prove`;
-    if (proof.results[command]!.failures === 0 || limitations.includes(`**${title}**`)) return [];
-    return `${title}: failed; fix it, or list **${title}** under "${limitationsHeading}" in README.md`;
+    const marker = `<!-- failed: ${title} -->`;
+    if (proof.results[command]!.failures === 0 || limitations.includes(`. ${marker}`)) return [];
+    return `${title}: failed; fix it, or describe it under "${limitationsHeading}" in README.md, in a sentence followed by ${marker}`;
   });
 }

@@ -1,4 +1,4 @@
-/** The guarantees in docs/reference/reliability.md. Together, their commands must take at most an hour on two cores. */
+/** The guarantees in docs/reference/reliability.md. Together, their commands must take about an hour on two cores. */
 
 export interface Guarantee {
   /** Unique. */
@@ -11,7 +11,6 @@ export interface Guarantee {
   /** Extracts the figures from the command's output. Its groups replace `$1`, `$2` and so on in `summary`. */
   readonly pattern: RegExp;
   readonly summary: string;
-  readonly isInReadme?: boolean;
   /**
    * By default, one command runs per core. A `background` command has a low priority and uses the CPU time that those leave.
    * The others assert on latency and run afterwards: the `light` ones mostly wait, and run together.
@@ -20,6 +19,9 @@ export interface Guarantee {
 }
 
 const suite = (args: string): string => `npm run suite -- ${args}`;
+
+/** Where `npm run prove` puts the JIT build, which platforms without machine code get. */
+export const jitBinary = "dist/etclite-jit";
 
 const tests = { pattern: /^ *(\d+) pass$/m, summary: "$1 tests passed" } as const;
 const checks = (what: string) => ({ pattern: /^(\d+) passed, 0 failed$/m, summary: `$1 ${what} passed` });
@@ -38,7 +40,6 @@ function onKubernetes(mode: string, flag: string, faults: string): Guarantee[] {
       command: suite(`kubernetes ${flag}--only storage`),
       pattern: /storage tests v0\.(\d+)\.(\d+),[\s\S]*^(\d+) passed, 0 failed$/m,
       summary: "$3 storage tests of Kubernetes 1.$1.$2 passed",
-      isInReadme: flag === "",
       schedule: "light",
     },
     {
@@ -52,7 +53,7 @@ function onKubernetes(mode: string, flag: string, faults: string): Guarantee[] {
   ];
 }
 
-export const guarantees: readonly Guarantee[] = [
+const ofDefaultBuild: readonly Guarantee[] = [
   {
     title: "Compatibility",
     statement: "Responses match etcd's, apart from [the documented differences](differences.md).",
@@ -61,7 +62,6 @@ export const guarantees: readonly Guarantee[] = [
     command: suite("differential --minutes 1"),
     pattern: /^\d+ seeds, (\d+) calls/m,
     summary: "$1 random calls matched etcd",
-    isInReadme: true,
   },
   ...onKubernetes("Raft", "", "cluster"),
   ...onKubernetes("shared log", "--shared-log ", "cluster"),
@@ -82,7 +82,6 @@ export const guarantees: readonly Guarantee[] = [
     command: suite("power --rounds 100"),
     pattern: /^(\d+) power failures lost no/m,
     summary: "$1 simulated power failures lost no acknowledged write",
-    isInReadme: true,
   },
   {
     title: "Integrity",
@@ -99,7 +98,15 @@ export const guarantees: readonly Guarantee[] = [
       "Three members are killed, paused and partitioned. etclite's checker verifies all calls and events, and Porcupine verifies the calls independently.",
     command: suite("faults --minutes 2"),
     ...linearizable,
-    isInReadme: true,
+  },
+  {
+    title: "Failover",
+    statement:
+      "A write through a surviving member is applied exactly once when the leader dies, [with these exceptions](../operations/troubleshooting.md#failure-modes).",
+    method:
+      "Simulated leaders die while a forwarded write is in flight. The simulation must detect its injected bugs, which include a write that is applied twice.",
+    command: "bun test --timeout 120000 ./test/sim/scenarios/failover.test.ts ./test/sim/bugs.test.ts",
+    ...tests,
   },
   {
     title: "Transactions",
@@ -118,7 +125,6 @@ export const guarantees: readonly Guarantee[] = [
     command: suite("tla --traces 50"),
     pattern: /^PASS (\d+) of \d+ traces are allowed/m,
     summary: "etcd's TLA+ specification accepted $1 traces",
-    isInReadme: true,
   },
   {
     title: "Leases",
@@ -146,12 +152,20 @@ export const guarantees: readonly Guarantee[] = [
     summary: "$1 calls were linearizable",
   },
   {
+    title: "Start-up",
+    statement:
+      "A start follows [four rules](../operations/data-directory.md): it deletes no data, serves none that is provably stale, repeats no revision, and names a remedy if it fails.",
+    method:
+      "Each kind of deployment gets a random file removed, emptied, zeroed or renamed, or a random sequence of recoveries.",
+    command: suite("start-up --sample 1 --jobs 2"),
+    ...checks("trials"),
+  },
+  {
     title: "Shared log",
     statement: "Members on PostgreSQL are linearizable, also across a failover to a synchronous standby.",
     method: "The faults and checkers of Linearizability, plus database outages and failovers.",
     command: suite("faults --shared-log --minutes 1.5"),
     ...linearizable,
-    isInReadme: true,
   },
   {
     title: "Shared log, simulated",
@@ -167,7 +181,6 @@ export const guarantees: readonly Guarantee[] = [
       "The faults and checkers of Linearizability. The witness is in S3 (SeaweedFS), and its links fail too.",
     command: suite("faults --witness s3 --minutes 1.5"),
     ...linearizable,
-    isInReadme: true,
   },
   {
     title: "Witness, failover",
@@ -183,6 +196,14 @@ export const guarantees: readonly Guarantee[] = [
     method: "Simulated pairs run with injected faults.",
     command: suite("sim --witness --minutes 0.5"),
     ...simulated,
+  },
+  {
+    title: "Lying witness",
+    statement: "If the witness elects both members, they detect it at their first contact.",
+    method:
+      "A simulated witness grants twice, rolls back, forgets or exists in two copies, from fixed seeds.",
+    command: "bun test --timeout 120000 ./test/sim/witness.test.ts",
+    ...tests,
   },
   {
     title: "Backup",
@@ -207,6 +228,29 @@ export const guarantees: readonly Guarantee[] = [
     command: suite("upgrade"),
     pattern: /^operations completed (\d+)/m,
     summary: "$1 calls completed",
+  },
+  {
+    title: "Secure setup",
+    statement: "The production, witness and TLS guides work as written.",
+    method: "Their commands run with each host in its own namespaces.",
+    command: suite("hosts --only ^guide"),
+    ...checks("checks"),
+  },
+  {
+    title: "Status",
+    statement: "`ctl status` and the console name a lasting fault.",
+    method: "Faults are injected on such hosts, and Chromium reads the console.",
+    command: suite("hosts --only ^fault"),
+    ...checks("checks"),
+  },
+  {
+    title: "Capacity",
+    statement:
+      "The connections, watchers, lock waiters and logins that etcd serves in N MiB fit a limit of N + 32 MiB.",
+    method: "Each workload grows until a member with 128 MiB rejects it, and then runs on etcd.",
+    command: suite("capacity --limits 128"),
+    ...checks("checks"),
+    schedule: "alone",
   },
   {
     title: "Admission",
@@ -252,4 +296,18 @@ export const guarantees: readonly Guarantee[] = [
     pattern: /^found (\d+) of (\d+)$/m,
     summary: "$1 of $2 injected bugs were detected",
   },
+];
+
+const onJitBuild = (title: string, args: string): Guarantee => ({
+  ...ofDefaultBuild.find((guarantee) => guarantee.title === title)!,
+  title: `${title}, JIT build`,
+  method: `As for ${title}.`,
+  command: suite(`${args} --server ${jitBinary}`),
+});
+
+export const guarantees: readonly Guarantee[] = [
+  ...ofDefaultBuild,
+  onJitBuild("Crashes", "crash --only kill --kills 10"),
+  onJitBuild("Durability", "power --rounds 25"),
+  onJitBuild("Linearizability", "faults --only faults --minutes 1"),
 ];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { releaseBlockers } from "./gate.ts";
 import { guarantees } from "./guarantees.ts";
-import { shortTable, stalePages, summaryOf } from "./page.ts";
+import { isPageStale, resultsTable, summaryOf } from "./page.ts";
 import { codeHash, type Result, readResults } from "./results.ts";
 
 const guarantee = {
@@ -12,7 +12,6 @@ const guarantee = {
   command: "npm run suite -- pull",
   pattern: /^(\d+) pulls/m,
   summary: "$1 pulls",
-  isInReadme: true,
 };
 const passed: Result = {
   summary: "12 pulls",
@@ -23,25 +22,26 @@ const passed: Result = {
   seconds: 1,
 };
 const proof = { guarantees: [guarantee], results: { [guarantee.command]: passed } };
+const listed = "A write can be lost. <!-- failed: Durability -->";
 const readmeWith = (limitation: string) =>
-  `## Correctness\n**Durability**\n## Status and limitations\n- ${limitation}\n## Links\n**Durability**\n`;
-const rowsOf = (table: string) => table.trimEnd().split("\n").slice(2);
+  `## Correctness\n${listed}\n## Status and limitations\n- ${limitation}\n## Links\n${listed}\n`;
 
 describe("the results of the proof", () => {
   it("have figures only for a complete run", () => {
     assert.equal(summaryOf(guarantee, "x\n12000 pulls\n"), "12,000 pulls");
     assert.equal(summaryOf(guarantee, "12000 pulls\n1 skipped\n"), null);
+    assert.equal(summaryOf(guarantee, "12000 pulls\n 1 skip\n"), null);
     assert.equal(summaryOf(guarantee, "nothing\n"), null);
   });
 
   it("are shown with their date and commit", () => {
-    assert.deepEqual(rowsOf(shortTable(proof)), ["| Durability | 12 pulls | 2026-12-23, 12345678 |"]);
-    assert.match(shortTable({ ...proof, results: {} }), /Not verified/);
+    assert.match(resultsTable(proof), /\| 12 pulls \| 2026-12-23, 12345678 \|/);
+    assert.match(resultsTable({ ...proof, results: {} }), /Not verified/);
   });
 
   it("block a release after a change of the code or of the command, even if listed as a limitation", () => {
     assert.deepEqual(releaseBlockers(proof, "a", ""), []);
-    const readme = readmeWith("**Durability** failed.");
+    const readme = readmeWith(listed);
     assert.match(releaseBlockers(proof, "b", readme).join(), /Durability: no result/);
     const otherCommand = { ...proof, guarantees: [{ ...guarantee, command: "npm run suite -- push" }] };
     assert.match(releaseBlockers(otherCommand, "a", readme).join(), /Durability: no result/);
@@ -50,18 +50,20 @@ describe("the results of the proof", () => {
   it("block a release after a failed run, unless the README lists it as a limitation", () => {
     for (const summary of [null, "12 pulls"]) {
       const failed = { ...proof, results: { [guarantee.command]: { ...passed, summary, failures: 1 } } };
-      assert.deepEqual(releaseBlockers(failed, "a", readmeWith("**Durability** failed.")), []);
-      for (const other of ["Durability depends on the disk.", "**Durability, simulated** failed."])
+      assert.deepEqual(releaseBlockers(failed, "a", readmeWith(listed)), []);
+      for (const other of [
+        "Durability depends on the disk.",
+        "<!-- failed: Durability -->",
+        "It fails. <!-- failed: Durability, simulated -->",
+      ])
         assert.match(releaseBlockers(failed, "a", readmeWith(other)).join(), /Durability: failed/);
     }
   });
 
-  it("show every failure in the README", () => {
-    const unlisted = { ...proof, guarantees: [{ ...guarantee, isInReadme: false }] };
-    assert.deepEqual(rowsOf(shortTable(unlisted)), []);
+  it("show every failure", () => {
     const tableAfter = (summary: string | null) =>
-      shortTable({ ...unlisted, results: { [guarantee.command]: { ...passed, summary, failures: 1 } } });
-    assert.match(tableAfter(null), /Durability \| \*\*Failed\*\*/);
+      resultsTable({ ...proof, results: { [guarantee.command]: { ...passed, summary, failures: 1 } } });
+    assert.match(tableAfter(null), /\| \*\*Failed\*\*/);
     assert.match(tableAfter("12 pulls"), /12 pulls; \*\*failed runs: 1/);
   });
 
@@ -86,11 +88,6 @@ describe("the results of the proof", () => {
   });
 
   it("are what the documents claim", () => {
-    const paths = stalePages({ guarantees, results: readResults() });
-    assert.deepEqual(
-      paths,
-      [],
-      `results.json differs from ${paths.join(" and ")}; run npm run prove -- --page`,
-    );
+    assert.ok(!isPageStale({ guarantees, results: readResults() }), "run npm run prove -- --page");
   });
 });

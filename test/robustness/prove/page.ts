@@ -1,43 +1,28 @@
-/** Generates the tables of results in the README and in docs/reference/reliability.md. */
+/** Generates the table of results in docs/reference/reliability.md. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
 import type { Guarantee } from "./guarantees.ts";
 import type { Result, Results } from "./results.ts";
 
-/** What the tables are generated from. Each row names its commit, so it stays true when the code changes. */
+/** What the table is generated from. Each row names its commit, so it stays true when the code changes. */
 export interface Proof {
   readonly guarantees: readonly Guarantee[];
   readonly results: Results;
 }
 
-/** Returns the paths of the documents whose tables differ from the results. */
-export const stalePages = (proof: Proof): string[] =>
-  [...pagesOf(proof)].filter(([path, text]) => readPage(path) !== text).map(([path]) => path);
+export const pagePath = "docs/reference/reliability.md";
 
-/** Returns the documents as they should be, by their path in the repository. */
-export function pagesOf(proof: Proof): Map<string, string> {
-  const pages = [
-    ["README.md", "## Correctness\n", shortTable(proof)],
-    ["docs/reference/reliability.md", "## How each guarantee is tested\n", fullTable(proof)],
-  ] as const;
-  return new Map(
-    pages.map(([path, heading, table]) => [path, withTable(readPage(path), table, heading)] as const),
-  );
-}
+/** Returns the page as it should be. */
+export const pageOf = (proof: Proof): string =>
+  withTable(readPage(pagePath), resultsTable(proof), "## How each guarantee is tested\n");
+
+export const isPageStale = (proof: Proof): boolean => readPage(pagePath) !== pageOf(proof);
 
 export const readPage = (path: string): string =>
   readFileSync(join(repository, path), "utf8").replaceAll("\r\n", "\n");
 
-/** The README's table: a selection of the guarantees, and every one that has failed. */
-export function shortTable({ guarantees, results }: Proof): string {
-  const rows = guarantees
-    .filter(({ isInReadme, command }) => isInReadme || results[command]?.failures)
-    .map(({ title, command }) => [title, ...cellsOf(results[command])]);
-  return tableOf(["Property", "Evidence", "Run"], rows);
-}
-
-function fullTable({ guarantees, results }: Proof): string {
+export function resultsTable({ guarantees, results }: Proof): string {
   const rows = guarantees.map(({ title, statement, method, command }) => [
     `**${title}.** ${statement}`,
     `${method}<br>\`${command}\``,
@@ -71,6 +56,6 @@ export function withTable(document: string, table: string, heading: string): str
 /** Returns the figures in a command's output, or null if it skipped a part or does not print them. */
 export function summaryOf({ pattern, summary }: Guarantee, output: string): string | null {
   const found = pattern.exec(output);
-  if (!found || /^\d+ skipped$/m.test(output)) return null;
+  if (!found || /^ *[1-9]\d* skip(?:ped)?$/m.test(output)) return null;
   return summary.replaceAll(/\$(\d)/g, (_, group) => Number(found[Number(group)]).toLocaleString("en"));
 }

@@ -1,5 +1,5 @@
 /**
- * `npm run prove`: tests each guarantee, records the results in results.json, and generates the tables in the README and in
+ * `npm run prove`: tests each guarantee, records the results in results.json, and generates the table in
  * docs/reference/reliability.md from them. An interrupted run can be resumed, even on another host, because a
  * result stays valid until the product's code changes.
  */
@@ -12,8 +12,8 @@ import { exec, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
 import { outdated, releaseBlockers } from "./gate.ts";
-import { type Guarantee, guarantees } from "./guarantees.ts";
-import { pagesOf, readPage, stalePages, summaryOf } from "./page.ts";
+import { type Guarantee, guarantees, jitBinary } from "./guarantees.ts";
+import { isPageStale, pageOf, pagePath, readPage, summaryOf } from "./page.ts";
 import { codeHash, productPaths, readResults, writeResults } from "./results.ts";
 
 /** Leaves time to build a suite's tools on first use. */
@@ -32,9 +32,9 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run prove -- [options]
-  --only TEXT     run only commands that contain TEXT
+  --only REGEX    run only the commands that match
   --again         also run the commands that have passed on this code
-  --page          run nothing; regenerate the tables
+  --page          run nothing; regenerate the table
   --check         run nothing; exit with status 1 if the results do not allow a release`);
   process.exit(0);
 }
@@ -44,8 +44,8 @@ const proof = { guarantees, results };
 const code = codeHash();
 const git = async (...args: string[]) => (await mustExec("git", args, { cwd: repository })).stdout.trim();
 
-function writePages(): void {
-  for (const [path, text] of pagesOf(proof)) writeFileSync(join(repository, path), text);
+function writePage(): void {
+  writeFileSync(join(repository, pagePath), pageOf(proof));
 }
 
 function end(status: number, message: string): never {
@@ -54,19 +54,19 @@ function end(status: number, message: string): never {
 }
 
 if (values.page) {
-  writePages();
+  writePage();
   process.exit(0);
 }
 if (values.check) {
   const blockers = releaseBlockers(proof, code, readPage("README.md"));
   if (blockers.length > 0) end(1, blockers.join("\n"));
-  if (stalePages(proof).length > 0) end(1, "the tables differ from the results; run npm run prove -- --page");
+  if (isPageStale(proof)) end(1, "the table differs from the results; run npm run prove -- --page");
   process.exit(0);
 }
 
 const stale = outdated(proof, code);
-const chosen = guarantees.filter(({ command }) => command.includes(values.only));
-if (chosen.length === 0) end(2, `--only: no command contains "${values.only}"`);
+const chosen = guarantees.filter(({ command }) => new RegExp(values.only).test(command));
+if (chosen.length === 0) end(2, `--only: no command matches "${values.only}"`);
 const changes = await git("status", "--porcelain", "--", ...productPaths, ":!*.test.ts", ":!*.md");
 if (changes !== "") end(2, `results must refer to a commit; commit these changes first:\n${changes}`);
 const commit = await git("rev-parse", "--short=8", "HEAD");
@@ -92,7 +92,7 @@ async function prove(guarantee: Guarantee): Promise<void> {
   results[command] = { summary, date, commit, code, failures, seconds };
   const recorded = guarantees.filter(({ command }) => command in results);
   writeResults(Object.fromEntries(recorded.map(({ command }) => [command, results[command]!])));
-  writePages();
+  writePage();
   const problem = status === 0 ? "skipped a check or printed no figures" : `exited with status ${status}`;
   if (summary === null) report.fail(title, `${command} ${problem} after ${seconds} s; see ${log}`);
   else report.pass(title, `${summary} (${seconds} s)`);
@@ -103,11 +103,12 @@ const due = chosen.filter(
 );
 if (due.length === 0) end(0, "these commands have passed on the current code; --again repeats them");
 mkdirSync(logDir, { recursive: true });
-await mustExec("npm", ["run", "compile"], { cwd: repository, timeoutMs: 600_000 });
+for (const flags of [[], ["--no-aot", "--outfile", jitBinary]])
+  await mustExec("npm", ["run", "compile", "--", ...flags], { cwd: repository, timeoutMs: 600_000 });
 const scheduled = (schedule: Guarantee["schedule"]) =>
   due.filter((guarantee) => guarantee.schedule === schedule);
-// The longest start first, so that the cores finish together.
-const secondsOf = ({ command }: Guarantee) => results[command]?.seconds ?? 0;
+// The longest start first, so that the cores finish together. A new command may be long.
+const secondsOf = ({ command }: Guarantee) => results[command]?.seconds ?? commandMsMax / 1000;
 const queue = scheduled(undefined).sort((a, b) => secondsOf(b) - secondsOf(a));
 const workOnQueue = async () => {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) await prove(next);
