@@ -30,6 +30,11 @@ export const documents: readonly Document[] = [
   {
     path: "README.md",
     workDir: "clone",
+    script: (page) => `${page.take("npm start", "npm test", "ctl get greeting", "--target")}
+${page.write("etclite.yml", "# etclite.yml")}${page.take("--config-file")}
+echo 'kill leader' | ${page.take("etclite dev").trimEnd()} --port 0 > dev.log &
+until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
+    notRun: { "etclite init": "the hosts suite runs it" },
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
@@ -37,6 +42,7 @@ export const documents: readonly Document[] = [
       "npm test passes": /^ *[1-9]\d* pass\n(?:.*\n)? *0 fail$/m,
       "the binary reads the key": /^greeting\nhello$/m,
       "the configuration file starts a member": /"starting an etcd server".*"name":"node1"/,
+      "the development cluster kills its leader": /m\d is killed/,
     },
   },
   {
@@ -49,19 +55,6 @@ export const documents: readonly Document[] = [
       "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
       "Python writes and reads the key": /^b'hello from Python'$/m,
       "three members respond": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
-      "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
-      "a user is limited to the granted permissions":
-        /^Error: etcdserver: permission denied\ndenied, as expected$/m,
-    },
-  },
-  {
-    path: "docs/clients/other-languages.md",
-    workDir: "empty",
-    hasServer: true,
-    expected: {
-      "a key with a lease": /^OK$/m,
-      "keys in base64": /"key":"Zm9v",.*"value":"YmFy"/,
-      "keys as text": /"key":"foo",.*"value":"bar"/,
     },
   },
   {

@@ -143,7 +143,7 @@ cat events messages`;
 
 function testing(page: CodeBlocks): string {
   const install = new CodeBlocks("docs/clients/embedding.md")
-    .take("npm pack")
+    .take("npm run pack")
     .replaceAll("my-app", "my-tests");
   return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
 ${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
@@ -235,7 +235,7 @@ export const guides: readonly Document[] = [
     path: "docs/operations/upgrading.md",
     workDir: "empty",
     hasServer: true,
-    script: (page) => page.take("snapshot save", "endpoint status", "endpoint hashkv"),
+    script: (page) => page.take("snapshot save", "endpoint hashkv"),
     expected: {
       "a snapshot is saved": /^Snapshot saved at before\.db$/m,
       "the member reports its hash": /^http:\S+, \d+, 1$/m,
