@@ -6,6 +6,8 @@ import type { Worker } from "node:worker_threads";
 const workerThreads = () => process.getBuiltinModule("node:worker_threads");
 const isBun = "bun" in process.versions;
 
+export const isMainThread = (): boolean => workerThreads().isMainThread;
+
 /** The entry points of the workers, relative to src/. The builds bundle each one under that path. */
 export const workerPaths = [
   "backup/sorted-names-worker.ts",

@@ -1,7 +1,7 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
-import { isMainThread } from "node:worker_threads";
 import { diagnoseDatabaseAccess } from "../../../lib/runtime/access-error.ts";
 import { SqliteCode, sqliteCodeOf } from "../../../lib/runtime/sqlite.ts";
+import { isMainThread } from "../../../lib/runtime/start-worker.ts";
 import {
   BackendClosedError,
   BackendCopyError,
@@ -48,7 +48,7 @@ export function toBackendError(error: unknown, file: string): Error {
       return noSharedMemory(file, error);
     case SqliteCode.ioError: {
       // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could block the event loop.
-      const reason = isMainThread || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
+      const reason = isMainThread() || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
       return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
     }
     case SqliteCode.busy:
