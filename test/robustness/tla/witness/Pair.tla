@@ -13,10 +13,13 @@
 (* A witness that lies may grant any request without recording it. That     *)
 (* includes whatever a store does that grants twice, is rolled back,        *)
 (* forgets a write or exists in two copies.                                 *)
+(*                                                                          *)
+(* With Images, one member's disk goes back to an earlier state, once.      *)
 EXTENDS Naturals, Sequences, FiniteSets, TLC
 
 CONSTANTS
   Lies,
+  Images,
   TermMax,
   LengthMax,
   Variant   \* "correct", or one of the wrong designs below
@@ -24,6 +27,8 @@ CONSTANTS
 VARIABLES
   node,     \* the state of each member
   record,   \* the witness
+  paired,   \* the record's latest paired term
+  image,    \* a copy of one member's disk
   swaps,    \* compare-and-swaps in flight
   history   \* every entry that a leader has committed; no action depends on it
 
@@ -36,7 +41,7 @@ Held(m, term) == [term |-> term, holder |-> m, released |-> <<>>, base |-> Nowhe
 Free == Held(Witness, 0)
 Missing == Held(Witness, TermMax + 1)
 Placeholder == Held(Witness, TermMax + 2)
-NoClaim == [term |-> 0, base |-> Nowhere, end |-> 0]
+NoClaim == [term |-> 0, base |-> Nowhere, end |-> 0, starts |-> {}]
 
 PeerOf(m) == CHOOSE p \in Members : p # m
 Smaller(x, y) == IF x < y THEN x ELSE y
@@ -53,7 +58,8 @@ Voters(m) ==
   IF Variant = "only a flag" /\ ~(Members \subseteq Stored(m)) THEN Stored(m) \ {Witness} ELSE Stored(m)
 Majority(m, set) == Cardinality(Voters(m) \cap set) > Cardinality(Voters(m) \ set)
 
-Appended(n, voters) == [n EXCEPT !.log = Append(@, [term |-> n.term, voters |-> voters])]
+\* `isLate` tells two entries apart if a restored member uses a term again.
+Appended(n, voters) == [n EXCEPT !.log = Append(@, [term |-> n.term, voters |-> voters, isLate |-> image.state = "restored"])]
 Elected(m, term, role) == Appended([node[m] EXCEPT !.term = term, !.role = role, !.acked = 0], Last(m).voters)
 Following(m, term) == [node[m] EXCEPT !.term = term, !.role = "follower", !.acked = 0]
 HasSpace(m) == Len(node[m].log) < LengthMax
@@ -70,22 +76,34 @@ HasClaim(m) ==
   ELSE node[m].claim.term > 0 /\ node[m].log[node[m].commit].term <= node[m].claim.term
 Precedes(claim, base) ==
   base.term > claim.term \/ (base.term = claim.term /\ claim.end > 0 /\ base.index >= claim.end)
+
+\* Rule 11.
+Lacks(claim, m) ==
+  LET index == node[m].commit
+      term == node[m].log[index].term
+  IN /\ term < claim.term /\ Last(m).term <= claim.term
+     /\ ~\E s \in claim.starts : s.term = term /\ s.index >= index
+     /\ ~\A s \in claim.starts : s.term > term /\ s.index >= index
 Alarm ==
   /\ Variant # "no claims"
-  /\ \A m \in Members : HasClaim(m) /\ ~Precedes(node[m].claim, node[PeerOf(m)].claim.base)
+  /\ \/ \A m \in Members : HasClaim(m) /\ ~Precedes(node[m].claim, node[PeerOf(m)].claim.base)
+     \/ Variant # "only compares claims" /\ \E m \in Members : HasClaim(m) /\ Lacks(node[m].claim, PeerOf(m))
 
 Init ==
   \E voters \in {Members, Members \cup {Witness}} :
-    /\ history = <<[term |-> 0, voters |-> voters]>>
+    /\ history = <<[term |-> 0, voters |-> voters, isLate |-> FALSE]>>
     /\ node = [m \in Members |->
                 [term |-> 0, role |-> "follower", log |-> history, commit |-> 1, acked |-> 0, claim |-> NoClaim]]
     /\ record = Free
     /\ swaps = {}
+    /\ paired = 0
+    /\ image = [state |-> "none"]
 
 \* Rule 2.
 Seen == IF record = Missing /\ Variant = "missing is free" THEN Free ELSE record
 Allows(m, term) ==
   /\ term > Seen.term
+  /\ Last(m).term >= paired \/ Variant = "no paired term"
   /\ \/ Seen.holder \in {m, Witness}
      \/ Last(m).term > Seen.term
      \/ node[m].log = Seen.released
@@ -143,9 +161,14 @@ DeleteRecord == record' \in {Missing, Placeholder} /\ swaps' = Surviving /\ UNCH
 
 \* The response may arrive long after the swap. The claim is durable before the first entry.
 Claim(m) ==
-  LET base == IF EndsInClaim(m) THEN node[m].claim.base ELSE [term |-> Last(m).term, index |-> Len(node[m].log)] IN
+  LET old == node[m].claim
+      last == [term |-> Last(m).term, index |-> Len(node[m].log)]
+      base == IF EndsInClaim(m) THEN old.base ELSE last
+      continues == (last.term = old.term \/ last \in old.starts) /\ Variant # "only the latest start"
+      starts == {s \in old.starts : continues /\ s.term < last.term} \cup {last}
+  IN
   /\ node[m].role = "granted"
-  /\ node' = [node EXCEPT ![m].role = "claimed", ![m].claim = [term |-> node[m].term, base |-> base, end |-> 0]]
+  /\ node' = [node EXCEPT ![m].role = "claimed", ![m].claim = [term |-> node[m].term, base |-> base, end |-> 0, starts |-> starts]]
   /\ UNCHANGED <<record, swaps, history>>
 
 LeadSolo(m) ==
@@ -184,7 +207,7 @@ Recreate(m) ==
 Propose(m, voters) ==
   /\ Leads(m) /\ HasSpace(m)
   /\ \/ voters = Last(m).voters
-     \/ /\ ~Lies /\ HasCommittedInTerm(m) /\ Last(m).voters = Stored(m)
+     \/ /\ ~Lies /\ ~Images /\ HasCommittedInTerm(m) /\ Last(m).voters = Stored(m)
         /\ Cardinality((voters \ Stored(m)) \cup (Stored(m) \ voters)) = 1
         /\ voters \cap Members # {}
         /\ \A i \in DOMAIN node[m].log : node[m].log[i].voters \cap voters \subseteq Stored(m)
@@ -213,16 +236,39 @@ Commit(m, n) ==
      /\ history' = IF StartsWith(committed, history) THEN committed ELSE history
      /\ UNCHANGED <<record, swaps>>
 
-Next ==
+\* Rule 10. It only rejects votes, so it is left out without Images.
+NotePaired(m) ==
+  /\ node[m].role = "paired" /\ HasCommittedInTerm(m) /\ record.term < node[m].term
+  /\ paired' = node[m].term /\ swaps' = Surviving
+  /\ UNCHANGED <<node, record, history, image>>
+
+KeepImage(m) ==
+  /\ image.state = "none"
+  /\ image' = [state |-> "kept", of |-> m, disk |-> Following(m, node[m].term)]
+  /\ UNCHANGED <<node, record, swaps, history, paired>>
+
+\* Both members restart. This assumes that the witness has learned of the last term in the peer's log.
+RestoreImage(m) ==
+  LET p == PeerOf(m) IN
+  /\ image.state = "kept" /\ image.of = m /\ Last(p).term <= Larger(record.term, paired)
+  /\ node' = [node EXCEPT ![m] = image.disk, ![p] = Following(p, node[p].term)]
+  /\ image' = [state |-> "restored"] /\ swaps' = {}
+  /\ UNCHANGED <<record, history, paired>>
+
+Step ==
   \/ \E m \in Members :
        \/ ElectByPeer(m) \/ NextTerm(m) \/ AskWitness(m) \/ Claim(m) \/ LeadSolo(m)
-       \/ Lie(m) \/ Release(m) \/ Adopt(m) \/ Recreate(m)
+       \/ Lie(m) \/ (~Images /\ Release(m)) \/ Adopt(m) \/ Recreate(m)
        \/ \E voters \in SUBSET (Members \cup {Witness}) : Propose(m, voters)
        \/ \E n \in 1..LengthMax : Replicate(m, n) \/ Commit(m, n)
   \/ \E s \in swaps : Swap(s)
-  \/ DeleteRecord
+  \/ ~Images /\ DeleteRecord
 
-Spec == Init /\ [][Next]_<<node, record, swaps, history>>
+Next ==
+  \/ Step /\ UNCHANGED <<paired, image>>
+  \/ Images /\ \E m \in Members : NotePaired(m) \/ KeepImage(m) \/ RestoreImage(m)
+
+Spec == Init /\ [][Next]_<<node, record, swaps, history, paired, image>>
 
 OneLeaderPerTerm == \A m \in Members : ~(Leads(m) /\ Leads(PeerOf(m)) /\ node[m].term = node[PeerOf(m)].term)
 
@@ -233,7 +279,7 @@ NoFalseAlarm == ~Alarm
 \* The members exchange nothing but their claims during an alarm, so it starts at their first contact.
 Committed(m) == Prefix(node[m].log, node[m].commit)
 DivergenceIsDetected == Alarm \/ \E m \in Members : StartsWith(Committed(m), Committed(PeerOf(m)))
-BothCopiesAreKept == [][\A m \in Members : StartsWith(node'[m].log, Committed(m))]_node
+BothCopiesAreKept == [][image' = image => \A m \in Members : StartsWith(node'[m].log, Committed(m))]_node
 
 \* A solo leader serves linearizable reads without contacting its peer or the witness.
 NoReadIsStale == \A m \in Members :

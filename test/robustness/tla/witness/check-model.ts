@@ -6,13 +6,18 @@ import type { Report } from "../../../framework/report.ts";
 import { downloadTlc, runTlc } from "../tlc.ts";
 
 const always = ["OneLeaderPerTerm", "DivergenceIsDetected"];
-const withoutLies = ["NoWriteIsLost", "NoReadIsStale", "FollowerCanTakeOver", "NoFalseAlarm"];
+const invariants = {
+  "an old disk image": ["DivergenceIsDetected"],
+  "a lying witness": always,
+  "a correct witness": [...always, "NoWriteIsLost", "NoReadIsStale", "FollowerCanTakeOver", "NoFalseAlarm"],
+};
+type World = keyof typeof invariants;
 
 const bounds = "TermMax = 4 LengthMax = 4";
 /** Some wrong variants need more elections to fail, and only one needs a longer log. */
 const variantBounds = "TermMax = 5 LengthMax = 3";
 
-const wrongVariants: readonly (readonly [variant: string, invariant: string, lies?: boolean])[] = [
+const wrongVariants: readonly (readonly [variant: string, invariant: string, world?: World])[] = [
   ["only votes", "NoWriteIsLost"],
   ["same term", "NoWriteIsLost"],
   ["missing is free", "NoWriteIsLost"],
@@ -22,18 +27,22 @@ const wrongVariants: readonly (readonly [variant: string, invariant: string, lie
   ["no placeholder", "NoWriteIsLost"],
   ["recreates after a vote", "NoWriteIsLost"],
   ["recreates after a release", "NoWriteIsLost"],
-  ["shared terms", "OneLeaderPerTerm", true],
-  ["claim ends before the commit", "DivergenceIsDetected", true],
-  ["no claims", "DivergenceIsDetected", true],
+  ["shared terms", "OneLeaderPerTerm", "a lying witness"],
+  ["claim ends before the commit", "DivergenceIsDetected", "a lying witness"],
+  ["no claims", "DivergenceIsDetected", "a lying witness"],
+  ["no paired term", "DivergenceIsDetected", "an old disk image"],
+  ["only compares claims", "DivergenceIsDetected", "an old disk image"],
+  ["only the latest start", "DivergenceIsDetected", "an old disk image"],
 ];
 
 export async function checkWitnessModel(report: Report, dir: string): Promise<void> {
   const jar = await downloadTlc();
   mkdirSync(dir, { recursive: true });
   copyFileSync(join(import.meta.dirname, "Pair.tla"), join(dir, "Pair.tla"));
-  const check = (variant: string, checked: readonly string[], lies = false) => {
+  const check = (variant: string, checked: readonly string[], world?: World) => {
     const isCorrect = variant === "correct";
-    const constants = `Lies = ${lies ? "TRUE" : "FALSE"} Variant = "${variant}" ${isCorrect || variant === "only a flag" ? bounds : variantBounds}`;
+    const flag = (when: World) => (world === when ? "TRUE" : "FALSE");
+    const constants = `Lies = ${flag("a lying witness")} Images = ${flag("an old disk image")} Variant = "${variant}" ${isCorrect || variant === "only a flag" ? bounds : variantBounds}`;
     const lines = [
       "SPECIFICATION Spec",
       isCorrect ? "PROPERTY BothCopiesAreKept" : "",
@@ -44,21 +53,20 @@ export async function checkWitnessModel(report: Report, dir: string): Promise<vo
     return runTlc(jar, dir, "Pair");
   };
   const timeoutMs = 1_800_000;
-  for (const lies of [true, false]) {
+  for (const world of Object.keys(invariants) as World[]) {
     const holds = async () => {
-      const output = await check("correct", lies ? always : [...always, ...withoutLies], lies);
+      const output = await check("correct", invariants[world], world);
       assert.match(output, /No error has been found/, output.slice(-8_000));
       console.log(/\d+ distinct states found(?=, 0 states left)/.exec(output)?.[0]);
     };
-    await report.check(
-      `a pair with a ${lies ? "lying" : "correct"} witness keeps its invariants with ${bounds}`,
-      holds,
-      timeoutMs,
-    );
+    await report.check(`a pair with ${world} keeps its invariants with ${bounds}`, holds, timeoutMs);
   }
-  for (const [variant, invariant, lies] of wrongVariants) {
+  for (const [variant, invariant, world] of wrongVariants) {
     const fails = async () =>
-      assert.match(await check(variant, [invariant], lies), new RegExp(`Invariant ${invariant} is violated`));
+      assert.match(
+        await check(variant, [invariant], world),
+        new RegExp(`Invariant ${invariant} is violated`),
+      );
     await report.check(`the witness's variant "${variant}" violates ${invariant}`, fails, timeoutMs);
   }
 }
