@@ -55,6 +55,14 @@ describe("compareWithBackup", () => {
     assert.deepEqual([await verdict(backup, 29), await verdict(backup, 30)], ["diverged", "current"]);
   });
 
+  it("stops a forced start on the shorter side of a split brain", async () => {
+    const { backup, epoch, last } = withHistory();
+    const winner = backup.timeline({ ...ours, epoch }, "snapshot 40");
+    const forced = (timeline: string, index: number) =>
+      verdict(backup, index, { checkpoint: { written: link(timeline, index) }, forcedRevision: 10 * index });
+    assert.deepEqual([await forced(last, 30), await forced(winner, 40)], ["diverged", "current"]);
+  });
+
   it("recognizes data without a checkpoint by a unique cluster ID", async () => {
     assert.equal(await verdict(withHistory().backup, 29, { uniqueClusterId: "1" }), "behind");
   });

@@ -22,6 +22,8 @@ export interface LocalHistory {
   /** The last entry, and an upper bound of the revision after it. */
   readonly index: number;
   readonly revision: number;
+  /** Set for a forced start, which would replace every related history: the revision that the member is certain to have. */
+  readonly forcedRevision?: number | undefined;
 }
 
 export interface Comparison {
@@ -71,6 +73,11 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
     return result(later, "is later than this data, and may belong to the same cluster", false);
   }
   if (own.some(isCurrent)) {
+    const isFork = (history: History) =>
+      !own.includes(history) && own.some(({ tip }) => tip.info?.clusterId === history.tip.info?.clusterId);
+    const { forcedRevision = Infinity } = local;
+    const fork = related.find((one) => isCurrent(one) && isFork(one) && revisionOf(one) >= forcedRevision);
+    if (fork) return result(fork, "is another history of this cluster", false);
     const later = own.find((one) => isCurrent(one) && (one.endIndex > index || revisionOf(one) > revision));
     return result(later, "continues this data", true);
   }

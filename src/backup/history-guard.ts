@@ -210,8 +210,17 @@ export class HistoryGuard {
     const site = { memberNames, tokenDigest: tokenDigest("backup", initialClusterToken) };
     const uniqueClusterId =
       this.#config.initialClusterState === "auto" ? formatId(data.clusterId) : undefined;
+    const forcedRevision = data.isForced ? data.appliedRevision : undefined;
     const compare = ({ index, revision }: Pick<Position, "index" | "revision">) =>
-      compareWithBackup(histories, { site, checkpoint, uniqueClusterId, record, index, revision });
+      compareWithBackup(histories, {
+        site,
+        checkpoint,
+        uniqueClusterId,
+        record,
+        index,
+        revision,
+        forcedRevision,
+      });
     const result = compare(data);
     if (result.staleness) return result;
     const [listError] = listErrorsOf(result.related.map(({ tip }) => tip));

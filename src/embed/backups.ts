@@ -143,6 +143,9 @@ async function startWriter(
       get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.log.term;
       },
+      get hasSplitBrain() {
+        return server.log.witness?.hasSplitBrain === true;
+      },
       get isAuthEnabled() {
         return server.auth.enabled || server.auth.isPendingEnable;
       },

@@ -50,6 +50,7 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
       );
   const witness = log.witness?.status;
   const pairSplit = log.witness?.hasSplitBrain ? witness!.problem : undefined;
+  const splitRemedy = when(pairSplit, 'see "Split brain" in docs/operations/witness.md');
   const lacksWitness =
     !pairSplit &&
     (witness?.location ?? witness?.witnessId) !== undefined &&
@@ -59,7 +60,8 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
     {
       kind: "no-leader",
       text: when(!server.hasLeader, "has no leader"),
-      remedy: when(log.dependency, "check the shared log, and the network between the members"),
+      remedy:
+        splitRemedy ?? when(log.dependency, "check the shared log, and the network between the members"),
     },
     { kind: "split-brain", text: when(monitor?.splitBrain, `split brain: ${monitor?.splitBrain}`) },
     {
@@ -70,7 +72,7 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
       kind: "split-brain",
       subject: "pair",
       text: pairSplit,
-      remedy: 'see "Split brain" in docs/operations/witness.md',
+      remedy: splitRemedy,
     },
     { kind: "replication", text: pairSplit ? undefined : log.problem },
     { kind: "shared-log", text: log.dependency?.problem },
@@ -81,6 +83,7 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
     {
       kind: "solo",
       text: when(witness?.isSolo, "leads alone with the witness's vote, so new writes have one copy"),
+      remedy: splitRemedy,
     },
     {
       kind: "witness",

@@ -110,11 +110,11 @@ export class BackupWriter {
   }
 
   #faults(): Fault[] {
-    const [{ progress }, { clock, settings, target }] = [this, this.#deps];
+    const [{ progress }, { clock, server, settings, target }] = [this, this.#deps];
     if (progress === undefined) {
       // While the setting is first rolled out, there is no backup yet.
       const hasStopped = this.#checkpoint.written !== undefined && this.#emptyPolls >= emptyPollsMax;
-      return hasStopped
+      return hasStopped && !server.hasSplitBrain
         ? [
             {
               kind: "backup",

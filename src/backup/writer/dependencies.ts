@@ -31,6 +31,8 @@ export interface BackedUpServer {
   readonly isLeaderReady: boolean;
   /** Also true while `--enable-authorization` is about to enable it. */
   readonly isAuthEnabled: boolean;
+  /** Whether the peer has led at the same time, and so may have uploaded another history. */
+  readonly hasSplitBrain?: boolean;
   /** Whether an applied entry had no effect because of local corruption. */
   readonly isRejected?: IsRejected;
   /** The last applied entry and the revision after it. */

@@ -44,6 +44,7 @@ export class Housekeeper {
   #problem: RestoreProblem | undefined;
   #retentionError: string | undefined;
   #rechecks = 0;
+  #hadSplitBrain = false;
   /** The timelines in the latest listing. */
   #known = new Set<string>();
   #probedMs = 0;
@@ -76,16 +77,21 @@ export class Housekeeper {
     ];
   }
 
-  /** Starts a run after each verified snapshot, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
+  /** Starts a run after each verified snapshot or split brain, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
   poll(writer: TimelineWriter | undefined): void {
     const nowMs = this.#deps.clock.monotonicMs();
     const verified = writer?.monitor.verified?.name;
-    const isDue = nowMs >= this.#dueMs || (verified !== undefined && verified !== this.#lastVerified);
+    const { hasSplitBrain = false } = this.#deps.server;
+    const isDue =
+      nowMs >= this.#dueMs ||
+      hasSplitBrain !== this.#hadSplitBrain ||
+      (verified !== undefined && verified !== this.#lastVerified);
     if (this.#running !== undefined || nowMs < this.#pauseUntilMs) return;
     const tipId = writer?.tipId;
     const probeMs = this.#probedMs + (this.hasProblem ? problemProbeMs : intervalMs);
     if (!isDue && (verified === undefined || (tipId === this.#probedTip && nowMs < probeMs))) return;
     [this.#lastVerified, this.#probedMs, this.#probedTip] = [verified, nowMs, tipId];
+    this.#hadSplitBrain = hasSplitBrain;
     this.#running = new AbortController();
     void (isDue ? this.#run(writer, this.#running.signal) : this.#probe(writer!));
   }
