@@ -13,6 +13,7 @@ import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup, suspectLeader } from "./election.ts";
 import { fenceContext } from "./fence.ts";
+import { contradictsCommitted } from "./follower/append.ts";
 import { receivingFromLeader } from "./follower/follower.ts";
 import { finishLogRead } from "./leader/catch-up.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/leader.ts";
@@ -304,6 +305,13 @@ export class RawNode {
   commitThrough(term: Term): void {
     const { log } = this.raft;
     log.commitTo(log.findConflict(log.stable, term).index);
+  }
+
+  /** Whether a current leader's append or snapshot contradicts a committed entry. `step` throws on such an append. */
+  contradicts(message: Message): boolean {
+    const end = message.type === MessageType.snap ? message.snapshot?.metadata : undefined;
+    const append = end ? { ...message, index: end.index, logTerm: end.term } : message;
+    return message.term >= this.term && contradictsCommitted(this.raft, append);
   }
 
   /** Stops leading or campaigning in this term. */

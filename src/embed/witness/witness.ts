@@ -4,6 +4,7 @@ import { parseWitnessUrl } from "../../config/witness-url.ts";
 import { type Disk, replaceFile } from "../../lib/disk.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
+import { encodeState } from "../../lib/state-file.ts";
 import { type ClaimFile, parseClaim, type WitnessControl } from "../../replication/raft/witness/store.ts";
 import { names } from "../../server/datadir/layout.ts";
 import { OnDemandStore } from "./on-demand-store.ts";
@@ -22,7 +23,7 @@ export async function openClaimFile(disk: Disk, memberDir: string): Promise<Clai
   const { value } = await readState(disk, `${memberDir}/${names.soloClaim}`, parseClaim);
   return {
     initial: value,
-    save: (claim) => replaceFile(disk, memberDir, names.soloClaim, JSON.stringify(claim)),
+    save: (claim) => replaceFile(disk, memberDir, names.soloClaim, encodeState(claim)),
   };
 }
 

@@ -9,7 +9,10 @@ import { mayHaveLostTerm } from "../recovery.ts";
 export function handleAppend(raft: Raft, message: Message): void {
   const { log } = raft;
   const to = message.from;
-  if (message.index <= log.committed) checkCommitted(raft, message);
+  if (contradictsCommitted(raft, message))
+    throw new LostEntriesError(
+      `raft: the leader's append at ${message.index} conflicts with a committed entry`,
+    );
   if (message.index < log.committed) {
     // The append starts before the commit index, up to which the logs are known to match.
     acknowledge(raft, to, log.committed, message.commit);
@@ -42,11 +45,11 @@ export function acknowledge(raft: Raft, to: MemberId, index: RaftIndex, leaderCo
   raft.send({ type: MessageType.appResp, to, index: isCapped ? leaderCommit : index });
 }
 
-/** @throws LostEntriesError if the append contradicts an entry that this member knows to be committed. */
-function checkCommitted({ log }: Raft, { index, logTerm, entries }: Message): void {
+/** Whether the append contradicts an entry that this member knows to be committed. */
+export function contradictsCommitted({ log }: Raft, { index, logTerm, entries }: Message): boolean {
+  if (index > log.committed) return false;
   const at = Math.min(log.committed, index + entries.length);
   const term = at === index ? logTerm : entries[at - index - 1]!.term;
   const local = log.term(at);
-  if (at === 0 || (local === undefined ? term <= log.term(log.committed)! : term === local)) return;
-  throw new LostEntriesError(`raft: the leader's entry ${at} conflicts with a committed entry`);
+  return at > 0 && (local === undefined ? term > log.term(log.committed)! : term !== local);
 }

@@ -341,7 +341,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
    */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void> {
     if (!this.witness.claims.admits(snapshot.message))
-      return Promise.reject(new Error("this member has led alone, and the sender may lack its writes"));
+      return Promise.reject(new Error("the sender may lack this member's writes"));
     return this.#isStopped ? Promise.reject(errors.stopped()) : this.#receiver.receive(snapshot);
   }
 

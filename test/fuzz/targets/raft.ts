@@ -25,7 +25,7 @@ const entry = (at: number, ofTerm: number): Entry => ({
 });
 
 /** Matches the assertions that fail when the leader's entries conflict with committed ones. As in etcd, this is fatal by design. */
-const lostLog = /^raft: (?:the leader's )?entry \d+ conflicts with a committed entry/;
+const lostLog = /^raft: (?:the leader's append at|entry) \d+ conflicts with a committed entry/;
 
 /** Five entries, of which three are committed. */
 const start: RaftStart = {

@@ -1,6 +1,6 @@
 /** One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that no write was lost. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { httpGet } from "../../framework/http.ts";
@@ -102,6 +102,28 @@ async function untilBackedUp(pair: Pair, leader: ClusterMember): Promise<number>
     return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
   });
   return backedUpMs;
+}
+
+/** Copies the member's data directory. The result kills both members, and starts this one from the copy. */
+function keepImage({ cluster }: Pair, member: ClusterMember): () => Promise<unknown> {
+  const image = `${member.dataDir}.image`;
+  member.pause();
+  cpSync(member.dataDir, image, { recursive: true });
+  member.resume();
+  return async () => {
+    await Promise.all(cluster.members.map((each) => each.kill()));
+    rmSync(member.dataDir, { recursive: true });
+    cpSync(image, member.dataDir, { recursive: true });
+    return cluster.startMember(member);
+  };
+}
+
+/** Follows the advice in the winner's log. */
+async function endSplitBrain(pair: Pair, winner: ClusterMember): Promise<void> {
+  const remedy = /member remove \w+/.exec(winner.log())![0].split(" ");
+  await until("the member is removed", async () => (await pair.ctl(winner, ...remedy)).status === 0, 30_000);
+  await (await kill(pair.peerOf(winner), pair))();
+  await pair.untilRedundant();
 }
 
 export const failures: Readonly<Record<string, Scenario>> = {
@@ -262,6 +284,38 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await pair.untilRedundant();
   },
 
+  async "A member starts alone from a disk image of an earlier term"({ start, hub }) {
+    const pair = await start();
+    const [solo, stale] = await goSolo(pair);
+    const startImage = keepImage(pair, solo);
+    const record = await hub.read(pair.witness.key);
+    await pair.cluster.startMember(stale);
+    await pair.untilRedundant();
+    await until("the term is recorded", async () => (await hub.read(pair.witness.key)) !== record);
+    await startImage();
+    await solo.server!.logged(/disk was rolled back/, 30_000);
+    await pair.assertUnavailable(solo);
+    await pair.cluster.startMember(stale);
+    await pair.untilRedundant();
+  },
+
+  async "A member starts alone from a disk image of the current term"({ start }) {
+    const pair = await start();
+    const [intact, old] = await pair.roles();
+    const startImage = keepImage(pair, old);
+    for (let round = 0; round < 4; round++) await pair.untilWritten();
+    pair.isIdle = true;
+    await startImage();
+    await pair.untilSolo(old);
+    await old.client.put("diverged", "kept");
+    await pair.cluster.startMember(intact);
+    for (const member of [intact, old]) await assertStatus(pair, member, /split brain/);
+    pair.isIdle = false;
+    await pair.untilWritten();
+    assert.match((await pair.ctl(old, "get", "diverged", "--consistency", "s")).output, /kept/);
+    await endSplitBrain(pair, intact);
+  },
+
   async "Both disks are lost"({ start, hub }) {
     const pair = await start({ settings: withBackup(hub) });
     const [leader] = await pair.roles();
@@ -363,10 +417,7 @@ export const failures: Readonly<Record<string, Scenario>> = {
       (await pair.ctl(stale, "get", "", "--prefix", "--consistency", "s")).output,
       /diverged\nkept/,
     );
-    const remedy = /member remove \w+/.exec(solo.log())![0].split(" ");
-    await until("the member is removed", async () => (await pair.ctl(solo, ...remedy)).status === 0, 30_000);
-    await (await kill(stale, pair))();
-    await pair.untilRedundant();
+    await endSplitBrain(pair, solo);
   },
 
   async "The S3 server ignores conditional writes"({ start }) {

@@ -51,6 +51,20 @@ describe("a pair with a witness", () => {
     });
   }
 
+  it("does not wait for a timeout when the leader's port refuses connections, unless the leader still sends", async () => {
+    const { pair, cluster, leader, follower } = await started();
+    const { term } = leader.node!;
+    for (let round = 0; round < 20; round++) {
+      logOf(follower).reportDown(leader.id!);
+      await cluster.run(430);
+    }
+    assert.deepEqual([cluster.leader, follower.node!.term], [leader, term]);
+    leader.crash("power");
+    logOf(follower).reportDown(follower.node!.leader);
+    const pauseMs = await pair.pauseMs(follower);
+    assert.ok(pauseMs < 600, `${pauseMs} ms`);
+  });
+
   it("lets either member start alone after both have stopped together", async () => {
     const { cluster, client, witness } = await started();
     await client.wait(Promise.all(cluster.members.map((member) => member.stop())));
@@ -120,10 +134,11 @@ describe("a pair with a witness", () => {
     assert.equal(await client.get(follower, "a"), "2");
   });
 
-  it("does not make a restarted solo leader wait for its peer", async () => {
-    const { pair, leader } = await solo();
+  it("restarts a solo leader once it has waited for its peer", async () => {
+    const { pair, cluster, leader } = await solo();
     leader.crash("power");
     leader.start();
+    await cluster.run(10_000);
     assert.ok((await pair.pauseMs(leader)) < 3_000);
   });
 
@@ -218,7 +233,7 @@ describe("a pair with a witness", () => {
       await cluster.run(1_000);
       leader.crash("power");
       leader.start();
-      if (!isNoticed) await cluster.run(10_000);
+      await cluster.run(10_000);
       assert.ok((await pair.pauseMs(leader)) < 3_000);
       follower.start();
       await cluster.until("a new witness", () => cluster.witness!.record?.id !== id);

@@ -1,6 +1,6 @@
 /**
- * Detects that the witness has elected both members, without relying on it (rule 7 of src/raft/DESIGN.md). Logs cannot show that,
- * because they are compacted.
+ * Detects that the witness has elected both members, or one whose disk was rolled back (rules 7 and 11 of src/raft/DESIGN.md). Logs
+ * alone cannot show that, because they are compacted.
  */
 import { EntryType, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
@@ -18,7 +18,14 @@ import { type Claim, parseClaim } from "./store.ts";
 export interface ClaimsOptions extends RaftEnvironment {
   readonly node: Pick<
     RawNode,
-    "term" | "lastTerm" | "lastIndex" | "appliedIndex" | "commitIndex" | "commitTerm" | "isSolo"
+    | "term"
+    | "lastTerm"
+    | "lastIndex"
+    | "appliedIndex"
+    | "commitIndex"
+    | "commitTerm"
+    | "isSolo"
+    | "contradicts"
   >;
   readonly cluster: Cluster;
   readonly loop: Pick<RaftLoop, "withNode">;
@@ -29,6 +36,15 @@ export interface ClaimsOptions extends RaftEnvironment {
 export const precedes = ({ term, endIndex }: Claim, base: LogPosition): boolean =>
   base.term > term || (base.term === term && endIndex !== undefined && base.index >= endIndex);
 
+const startsMax = 16;
+
+/** Whether the log of the claim's holder provably lacks the entry at a position. */
+function lacks({ starts, term: soloTerm }: Claim, { index, term }: LogPosition): boolean {
+  if (starts === undefined || term >= soloTerm) return false;
+  const end = starts.find((start, at) => start.term === term || (at === 0 && start.term > term));
+  return end === undefined || end.index < index;
+}
+
 /** These start every contact. They have no entries of their own, so a peer that knows no claims ignores one there. */
 const carriesClaim = (type: MessageType): boolean =>
   type === MessageType.heartbeat || type === MessageType.preVote || type === MessageType.vote;
@@ -37,10 +53,12 @@ export class Claims {
   readonly #options: ClaimsOptions;
   #latest: Claim | undefined;
   #saved: Promise<unknown> = Promise.resolve();
-  /** The term of the latest heartbeat that did not contradict this member's claim. */
+  /** The term of the latest heartbeat or vote request that did not contradict this member's history. */
   #verifiedTerm = 0;
   /** The claim that does, and this member's revision when it learned of it. A rising revision could let both members win. */
   #conflict: { readonly rival: Claim; readonly revision: number } | undefined;
+  /** Whether this process has led alone, and has had no election with its peer since. The peer then has no entry of a later term. */
+  #isLastLeader = false;
 
   constructor(options: ClaimsOptions) {
     this.#options = options;
@@ -67,14 +85,20 @@ export class Claims {
   }
 
   get problem(): string | undefined {
-    if (!this.hasYielded && this.rival === undefined) return undefined;
+    const { own } = this;
+    if (own === undefined) return undefined;
     const { cluster } = this.#options;
-    const stopped = cluster.voters().find(({ id }) => (id === cluster.localId) === this.hasYielded);
+    const stopped = cluster
+      .voters()
+      .find(({ id }) => (own.hasYielded ? id === cluster.localId : this.#isRival(id)));
     if (stopped === undefined) return undefined;
+    const cause = own.divergedFrom
+      ? "a member has led without committed writes, as after a rollback of its disk"
+      : "the witness has elected both members";
     return (
-      `split brain: the witness has elected both members, and each may have writes that the other lacks. ${stopped.name} has not ` +
+      `split brain: ${cause}, and each may have writes that the other lacks. ${stopped.name} has not ` +
       "written more than its peer, so it stops serving and keeps its data. Compare the output of " +
-      `\`etclite ctl get "" --prefix --consistency s\` from both, and write again what is missing. Then repair the witness's store, ` +
+      `\`etclite ctl get "" --prefix --consistency s\` from both, and write again what is missing. Then check the ${own.divergedFrom ? "disks" : "witness's store"}, ` +
       `run \`etclite ctl member remove ${formatId(stopped.id)}\`, and let ${stopped.name} join again`
     );
   }
@@ -84,8 +108,21 @@ export class Claims {
     const { cluster, node } = this.#options;
     const { own } = this;
     if (own === undefined) this.#conflict = undefined;
-    const base = own && node.lastTerm <= own.term ? own.base : { term: node.lastTerm, index: node.lastIndex };
-    await this.#save({ id: formatId(id), holder: formatId(cluster.localId), term: node.term, base });
+    this.#isLastLeader = true;
+    const last = { term: node.lastTerm, index: node.lastIndex };
+    const earlier = own?.starts ?? [];
+    // Otherwise the peer has changed the log since.
+    const continues =
+      last.term === own?.term ||
+      earlier.some(({ term, index }) => term === last.term && index === last.index);
+    await this.#save({
+      id: formatId(id),
+      holder: formatId(cluster.localId),
+      term: node.term,
+      base: own && last.term <= own.term ? own.base : last,
+      starts: [...earlier.filter(({ term }) => continues && term < last.term), last].slice(-startsMax),
+      divergedFrom: own?.divergedFrom,
+    });
   }
 
   /** Call after stepping down, and before a release. Resolves with whether the end is durable. */
@@ -106,18 +143,37 @@ export class Claims {
   }
 
   /** Whether Raft may see an incoming message. */
-  admits({ type, from, term, entries }: Message): boolean {
-    const { own } = this;
-    if (own === undefined) return true;
-    if (own.hasYielded) return false;
-    if (!carriesClaim(type)) return isFromLeader(type) ? term === this.#verifiedTerm : !this.#isRival(from);
-    const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data));
-    if (rival && !precedes(own, rival.base) && !precedes(rival, own.base)) {
-      this.#decide(own, rival);
-      return false;
+  admits(message: Message): boolean {
+    const { type, from, term } = message;
+    const { cluster, node } = this.#options;
+    if (cluster.witnessId !== undefined && !cluster.isLearner) {
+      if (this.hasYielded) return false;
+      if (carriesClaim(type)) {
+        if (!this.#admitsClaim(message)) return false;
+      } else if (isFromLeader(type)) {
+        if (term !== this.#verifiedTerm) return false;
+        if (node.contradicts(message)) this.#diverge(from);
+      }
+      if (this.#isRival(from)) return false;
     }
-    if (type === MessageType.heartbeat) this.#verifiedTerm = term;
+    if (type === MessageType.vote || type === MessageType.voteResp) this.#isLastLeader = false;
+    if (type === MessageType.heartbeat || type === MessageType.vote) this.#verifiedTerm = term;
     return true;
+  }
+
+  #admitsClaim({ from, entries, logTerm }: Message): boolean {
+    const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data));
+    const { own } = this;
+    if (rival === undefined) {
+      if (own && this.#isLastLeader && logTerm > own.term) this.#diverge(from);
+      return true;
+    }
+    const overlaps = own && !precedes(own, rival.base) && !precedes(rival, own.base);
+    const isNamed = rival.divergedFrom === formatId(this.#options.cluster.localId);
+    if (isNamed || (!overlaps && this.#lacksCommitted(rival))) this.#diverge(from);
+    else if (!overlaps) return true;
+    this.#decide(this.own!, rival);
+    return false;
   }
 
   /** In a split brain, applies the writes whose commit index a restart has lost. No leader may come to do that. */
@@ -127,7 +183,25 @@ export class Claims {
   }
 
   #isRival(id: MemberId): boolean {
-    return this.#conflict?.rival.holder === formatId(id);
+    const { own } = this;
+    return own !== undefined && (own.divergedFrom ?? this.rival?.holder) === formatId(id);
+  }
+
+  #lacksCommitted(rival: Claim): boolean {
+    const { lastTerm, commitTerm: term, commitIndex: index } = this.#options.node;
+    // With an entry of a later term here, the claim may be obsolete.
+    return lastTerm <= rival.term && lacks(rival, { term, index });
+  }
+
+  /** Durably ends the exchange with `peer`, which learns of that from the claim. */
+  #diverge(peer: MemberId): void {
+    const { cluster, node } = this.#options;
+    const { lastTerm: term, lastIndex: index } = node;
+    if (this.own?.divergedFrom === formatId(peer)) return;
+    if (this.own === undefined) this.#conflict = undefined;
+    const [id, holder] = [formatId(cluster.witnessId!), formatId(cluster.localId)];
+    const claim = this.own ?? { id, holder, term, base: { term, index }, endIndex: index };
+    void this.#save({ ...claim, divergedFrom: formatId(peer) });
   }
 
   /** The higher revision continues. A member never reports more than it compares with, so both cannot yield. */
@@ -138,7 +212,8 @@ export class Claims {
     if (!node.isSolo && node.appliedIndex < node.commitIndex) return;
     const revision = this.#conflict?.revision ?? this.#options.revision();
     this.#conflict = { rival, revision };
-    if (rival.hasYielded || (revision - (rival.revision ?? 0) || own.term - rival.term) > 0) return;
+    const lead = revision - (rival.revision ?? 0) || own.term - rival.term;
+    if (rival.hasYielded || lead > 0 || (lead === 0 && own.holder < rival.holder)) return;
     void this.#save({ ...own, hasYielded: true });
     loop.withNode((raft) => raft.stepDown());
   }

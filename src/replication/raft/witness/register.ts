@@ -74,10 +74,10 @@ export class WitnessRegister {
     return this.records.find((record) => record.id === id);
   }
 
-  /** Rule 2 of src/raft/DESIGN.md, on the record as last seen. A missing record grants nothing. */
+  /** Rules 2 and 10 of src/raft/DESIGN.md, on the record as last seen. A missing record grants nothing. */
   allows({ id, term, holder, lastTerm, lastIndex }: Ballot): boolean {
     const record = this.find(id);
-    if (record === undefined || term <= record.term) return false;
+    if (record === undefined || term <= record.term || lastTerm < (record.pairedTerm ?? 0)) return false;
     if (holder === record.holder || lastTerm > record.term) return true;
     const { released } = record;
     return (

@@ -1,5 +1,6 @@
 /** The witness's record, the store that holds it, and what a member reports about both. */
 import type { LogPosition } from "../../../codec/raftpb/entry.ts";
+import { decodeState } from "../../../lib/state-file.ts";
 import type { EmptyTail } from "../../../raft/witness.ts";
 
 /** The witness's complete state. IDs are hexadecimal, as in `member list`. */
@@ -10,6 +11,8 @@ export interface WitnessRecord {
   readonly term: number;
   /** The member that it granted the term to. While `term` is 0, the member that created the record. */
   readonly holder: string;
+  /** The latest term in which both members are known to have stored an entry. */
+  readonly pairedTerm?: number | undefined;
   /** The `storeId` that it was written to. In any other store it counts as missing. Earlier versions did not write it. */
   readonly store?: string | undefined;
   /** Set if a solo leader has written it again. Its peer may still use the original, at another location. */
@@ -22,7 +25,11 @@ export interface WitnessRecord {
 export interface Claim extends Pick<WitnessRecord, "id" | "term" | "holder"> {
   /** The end of its log before the first of them. */
   readonly base: LogPosition;
-  /** The end of its log, if it may have released the record. */
+  /** The end of its log before each of the latest of them, in log order. */
+  readonly starts?: readonly LogPosition[];
+  /** The peer whose log contradicts a committed entry, or the reverse. A member that has not led alone then has a claim too. */
+  readonly divergedFrom?: string | undefined;
+  /** The end of its log, if it may have released the record or has never held it. */
   readonly endIndex?: number;
   /** Set once it has lost a split brain. */
   readonly hasYielded?: boolean;
@@ -66,11 +73,13 @@ export function parseRecords(value: string): WitnessRecord[] | undefined {
   }
 }
 
-/** Returns undefined unless `text` is the JSON of a claim. */
+/** Returns undefined unless `text` is the JSON of a claim, with a correct checksum or none. */
 export function parseClaim(text: string): Claim | undefined {
   try {
-    const claim = JSON.parse(text) as Claim;
-    return isRecord(claim) && isPosition(claim.base) ? claim : undefined;
+    const claim = decodeState<Claim>(text);
+    return claim && isRecord(claim) && [claim.base, ...(claim.starts ?? [])].every(isPosition)
+      ? claim
+      : undefined;
   } catch {
     return undefined;
   }
@@ -128,7 +137,7 @@ export interface WitnessControl {
   readonly status: WitnessStatus;
   /** Whether this member is solo, and its peer lacks only empty entries. Any other entry would keep the peer from starting alone. */
   readonly canRelease: boolean;
-  /** Whether this member knows that the witness has elected both. */
+  /** Whether this member knows that its history and its peer's have diverged. */
   readonly hasSplitBrain: boolean;
   /** Makes both voters read the record, and returns their views, this member's first. Never rejects. */
   inspect(): Promise<WitnessStatus[]>;

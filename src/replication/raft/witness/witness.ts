@@ -239,7 +239,7 @@ export class Witness implements WitnessControl {
     if (this.claims.hasYielded) this.claims.commitOwn();
     if (nowMs >= this.#alarmAtMs && this.hasSplitBrain) {
       this.#alarmAtMs = nowMs + alarmIntervalMs;
-      logger.error("split brain: the witness has elected both members", { reason: this.claims.problem });
+      logger.error("split brain: the members of the pair have diverged", { reason: this.claims.problem });
     }
     if (cluster.isLearner || (witnessId === undefined && this.#register === undefined)) return;
     if (node.isSolo && !this.#wasSolo)
@@ -252,7 +252,7 @@ export class Witness implements WitnessControl {
     const isReachable = this.#register?.error === undefined;
     const basis = [
       witnessId,
-      node.lastTerm,
+      node.commitTerm,
       this.#record?.id,
       isReachable,
       this.#mustRecreate,
@@ -346,12 +346,11 @@ export class Witness implements WitnessControl {
   }
 
   /**
-   * After a power failure, this member's disk may have lost writes unnoticed, and the peer that has them is probably booting. A member
-   * that was solo when it stopped has the better copy in any case.
+   * After a power failure, this member's disk may have lost writes unnoticed, and the peer that has them is probably booting. A disk
+   * on which this member was solo is no exception: it may be an old image.
    */
   get #awaitsPeer(): boolean {
-    const { clock, node } = this.#options;
-    return !this.#isHolderSince(node.lastTerm) && clock.monotonicMs() < this.#startEndMs;
+    return this.#options.clock.monotonicMs() < this.#startEndMs;
   }
 
   /** Whether the witness has elected this member for `term` or a later one. */
@@ -388,7 +387,7 @@ export class Witness implements WitnessControl {
   get #logProblem(): string | undefined {
     const { cluster, node } = this.#options;
     const register = this.#register!;
-    const { id, term, holder } = this.#record!;
+    const { id, term, holder, pairedTerm = 0 } = this.#record!;
     const self = formatId(cluster.localId);
     if (node.isRecovering) return "this member has lost the end of its WAL, and needs its peer to catch up";
     const name = cluster.member(parseMemberId(holder))?.name ?? "a former member";
@@ -401,8 +400,8 @@ export class Witness implements WitnessControl {
     if (node.leader !== noMember && node.role !== "leader")
       return "it is catching up, and must keep up for a few seconds, or longer after repeated failures. Leave both members running";
     const cause =
-      holder === self
-        ? `this member's disk was rolled back to before term ${term}, in which it led alone: start its peer`
+      holder === self || pairedTerm > term
+        ? `this member's disk was rolled back to before term ${Math.max(term, pairedTerm)}: start its peer`
         : `${name} (${holder}) led alone in term ${term}, and may have writes that this member lacks: start it, or restore the link to it`;
     return `${cause}. ${lastResort}. Writes that no backup has are given up`;
   }
@@ -488,7 +487,13 @@ export class Witness implements WitnessControl {
     // A record from this term or a later one is possible after lost WAL tails, and would not elect the follower.
     // One without `store` is from a version that did not test the store with concurrent writes.
     const record = this.#record;
-    if (node.isSolo || (record?.store !== undefined && record.term < term)) return;
+    if (node.isSolo) return;
+    if (record?.store !== undefined && record.term < term) {
+      // Rule 10.
+      if (node.commitTerm === term && record.pairedTerm !== term && !this.#isVoting)
+        await register.write({ ...record, pairedTerm: term });
+      return;
+    }
     await this.#confirmWith(peer!, record?.id);
     if (node.term !== term || node.role !== "leader") return;
     logger.warn("replacing the witness, whose record is missing or invalid", { "record-term": record?.term });

@@ -1,0 +1,124 @@
+/** One member of a pair starts from an old image of its disk. The witness is correct. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { bytesOf } from "../clients/workload.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import { logOf, solo, started, witnessOf } from "./pair.ts";
+
+type World = Awaited<ReturnType<typeof started>>;
+
+async function write({ client, cluster }: World, member: SimMember, key: string, count: number) {
+  for (let left = count; left > 0; left--) await client.put(member, key, "1");
+  await cluster.run(200);
+}
+
+function startImage({ cluster, witness, leader }: World): void {
+  for (const member of cluster.members) member.crash("kill");
+  witness.cutOff.clear();
+  assert.ok(leader.rollBack());
+  leader.start();
+}
+
+async function pairedAfterImage(reachesWitness: boolean): Promise<World> {
+  const world = await solo(true);
+  const { cluster, witness, leader, follower } = world;
+  leader.keepImage();
+  if (!reachesWitness) witness.cutOff.add(leader);
+  follower.start();
+  await cluster.run(8_000);
+  return world;
+}
+
+/** Each keeps an image of `leader` that the witness cannot tell from its current disk. */
+const images: Record<string, () => Promise<World>> = {
+  "the current paired term": async () => {
+    const world = await started(1, true);
+    world.leader.keepImage();
+    return world;
+  },
+  "the current solo term": async () => {
+    const world = await solo(true);
+    world.leader.keepImage();
+    world.follower.start();
+    await world.cluster.until("contact", () => world.follower.server?.hasLeader === true);
+    return world;
+  },
+  "a solo term whose end the witness has missed": () => pairedAfterImage(false),
+};
+
+async function assertSplit(world: World, winner: SimMember): Promise<void> {
+  const { pair, cluster, client, leader, follower } = world;
+  const loser = winner === leader ? follower : leader;
+  const has = async (member: SimMember, key: string) =>
+    (await client.call(member, "range", { key: bytesOf(key), serializable: true })).kvs.length === 1;
+  follower.start();
+  await cluster.run(5_000);
+  for (const member of cluster.members) assert.match(witnessOf(member).status.problem ?? "", /split brain/);
+  await cluster.run(10_000);
+  await client.put(winner, "a", "3");
+  await assert.rejects(client.put(loser, "a", "4"));
+  assert.deepEqual([await has(follower, "before"), await has(leader, "after")], [true, true]);
+  await client.call(winner, "memberRemove", { ID: loser.id! });
+  await cluster.until("the removed member to exit", () => !loser.isRunning);
+  loser.start();
+  await pair.redundant();
+}
+
+describe("an old disk image in a pair", () => {
+  for (const [reachesWitness, delayMs] of [
+    [true, 60_000],
+    [false, 8_000],
+  ] as const) {
+    it(`loses nothing if it was solo, and its peer starts ${delayMs} ms later`, async () => {
+      const world = await pairedAfterImage(reachesWitness);
+      const { pair, cluster, client, leader, follower } = world;
+      await write(world, leader, "before", 3);
+      startImage(world);
+      await cluster.run(delayMs);
+      follower.start();
+      await pair.redundant();
+      assert.equal(await client.get(leader, "before"), "1");
+    });
+  }
+
+  for (const [origin, prepare] of Object.entries(images)) {
+    // The larger number of writes compacts the log.
+    for (const [before, after] of [
+      [150, 3],
+      [5, 150],
+    ] as const) {
+      it(`keeps ${before} and ${after} diverged writes if it is from ${origin}`, async () => {
+        const world = await prepare();
+        const { cluster, leader, follower } = world;
+        await write(world, leader, "before", before);
+        startImage(world);
+        await cluster.run(13_000);
+        await write(world, leader, "after", after);
+        leader.crash("kill");
+        leader.start();
+        await cluster.run(13_000);
+        await assertSplit(world, before > after ? follower : leader);
+      });
+    }
+  }
+
+  for (const isRestarted of [false, true]) {
+    it(`raises the alarm at a conflicting ${isRestarted ? "append" : "vote request"} if the witness has missed elections`, async () => {
+      const world = await started(1, true);
+      const { cluster, client, witness, leader, follower } = world;
+      leader.keepImage();
+      for (const member of cluster.members) witness.cutOff.add(member);
+      for (const next of [follower, leader, follower, leader]) {
+        await client.wait(logOf(cluster.leader!).transferLeadership(next.id!));
+        await cluster.run(500);
+      }
+      await write(world, follower, "before", 5);
+      startImage(world);
+      await cluster.run(13_000);
+      await write(world, leader, "after", isRestarted ? 20 : 2);
+      if (isRestarted) leader.crash("kill");
+      leader.start();
+      await assertSplit(world, isRestarted ? leader : follower);
+    });
+  }
+});
