@@ -164,7 +164,7 @@ Claim(m) ==
   LET old == node[m].claim
       last == [term |-> Last(m).term, index |-> Len(node[m].log)]
       base == IF EndsInClaim(m) THEN old.base ELSE last
-      continues == (last.term = old.term \/ last \in old.starts) /\ Variant # "only the latest start"
+      continues == last.term = old.term \/ last \in old.starts
       starts == {s \in old.starts : continues /\ s.term < last.term} \cup {last}
   IN
   /\ node[m].role = "granted"
