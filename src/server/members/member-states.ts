@@ -75,7 +75,8 @@ export function riskOf(
   );
   if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
   const behind = voterBehind(states, index);
-  if (behind)
+  const isSplit = states.some(({ problems }) => problems.some(({ kind }) => kind === "split-brain"));
+  if (behind && !isSplit)
     return `${behind.member.name} is still catching up, so stopping another member may stop writes.`;
   if (impaired.length > 0 && quorum === "shared log")
     return "One member is enough to serve all requests, but keep one without a problem running.";
