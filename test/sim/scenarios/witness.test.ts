@@ -337,6 +337,24 @@ describe("a pair with a witness", () => {
     });
   }
 
+  it("reports no split brain if the store forgets the vote after a release, and writes it again", async () => {
+    const { pair, cluster, client, witness, leader, follower } = await started();
+    await client.wait(leader.stop());
+    await cluster.run(1_000);
+    await client.wait(follower.stop());
+    witness.forgets = true;
+    leader.start();
+    await cluster.run(15_000);
+    await client.put(leader, "a", "2");
+    assert.doesNotMatch((await client.wait(witnessOf(leader).inspectHere())).problem!, /split brain/);
+    witness.forgets = false;
+    await cluster.run(30_000);
+    leader.crash("power");
+    follower.start();
+    await cluster.run(10_000);
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
+  });
+
   it("deletes a record that was rolled back", async () => {
     const { pair, client, witness, leader, follower } = await started();
     const { stored } = witness;

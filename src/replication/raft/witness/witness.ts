@@ -330,6 +330,7 @@ export class Witness implements WitnessControl {
     const isSuccessor = ({ id, holder }: WitnessRecord) =>
       id !== own.id && cluster.member(parseMemberId(holder)) !== undefined;
     if (!node.isSolo && (this.#awaitsPeer || this.#register!.records.some(isSuccessor))) return false;
+    if (record?.released && record.term === own.base.term) return true;
     return record === undefined || record.term < (record.holder === own.holder ? own.term : own.base.term);
   }
 
