@@ -77,7 +77,7 @@ HasClaim(m) ==
 Precedes(claim, base) ==
   base.term > claim.term \/ (base.term = claim.term /\ claim.end > 0 /\ base.index >= claim.end)
 
-\* Rule 11.
+\* Rule 11. It would hide a claim that ends too early, so that variant runs without it.
 Lacks(claim, m) ==
   LET index == node[m].commit
       term == node[m].log[index].term
@@ -87,7 +87,8 @@ Lacks(claim, m) ==
 Alarm ==
   /\ Variant # "no claims"
   /\ \/ \A m \in Members : HasClaim(m) /\ ~Precedes(node[m].claim, node[PeerOf(m)].claim.base)
-     \/ Variant # "only compares claims" /\ \E m \in Members : HasClaim(m) /\ Lacks(node[m].claim, PeerOf(m))
+     \/ /\ Variant \notin {"only compares claims", "claim ends before the commit"}
+        /\ \E m \in Members : HasClaim(m) /\ Lacks(node[m].claim, PeerOf(m))
 
 Init ==
   \E voters \in {Members, Members \cup {Witness}} :
