@@ -6,6 +6,7 @@ import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.t
 import { goQuote } from "../lib/go-quote.ts";
 import type { HostNames } from "../lib/host-names.ts";
 import { type Config, ConfigError, type Settings } from "./config.ts";
+import { parseQuietly } from "./credentials.ts";
 
 /** Sorted peer URLs by member name. */
 export type InitialCluster = ReadonlyMap<string, readonly EtcdUrl[]>;
@@ -29,7 +30,7 @@ export function parseInitialCluster(text: string): InitialCluster {
     const urls = byName.get(name) ?? [];
     byName.set(name, urls);
     try {
-      urls.push(parseEtcdUrl(equals < 0 ? "" : pair.slice(equals + 1)));
+      urls.push(parseQuietly(text, () => parseEtcdUrl(equals < 0 ? "" : pair.slice(equals + 1))));
     } catch (cause) {
       throw configError(`error setting up initial cluster: ${(cause as Error).message}`);
     }

@@ -16,6 +16,7 @@ import {
   options,
   type Settings,
 } from "./config.ts";
+import { credentialsReason, hasCredentials } from "./credentials.ts";
 import { formatMebibytes, memoryLimitBytesMin } from "./memory-budget.ts";
 import { toSafe } from "./parse-value.ts";
 import { parseSharedLogUrl } from "./shared-log-url.ts";
@@ -42,6 +43,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   const notices: Notice[] = [];
   const warn = (message: string, fields?: Notice["fields"]) =>
     notices.push({ level: "warn", message, ...(fields && { fields }) });
+  checkHosts(settings);
   checkUrls(settings);
   checkSharedLog(settings);
   checkWitness(settings);
@@ -209,6 +211,14 @@ function checkCompactionMode(mode: string): void {
       : `unknown auto-compaction-mode ${goQuote(mode)} (must be one of: periodic, revision)`,
     { settings: ["autoCompactionMode"] },
   );
+}
+
+/** These are not parsed before they are used, and the errors of a resolver quote them. */
+function checkHosts(settings: Settings): void {
+  for (const field of ["discoverySrv", "distributedTracingAddress"] as const) {
+    if (hasCredentials(settings[field]))
+      throw new ConfigError(`--${options[field].flag}: ${credentialsReason}`, { settings: [field] });
+  }
 }
 
 function checkTracing(settings: Settings): void {

@@ -14,6 +14,7 @@ import {
 } from "../lib/go-number.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import { durationExpectation, integerExpectation, parseBytes, type Unit } from "../lib/units.ts";
+import { parseQuietly } from "./credentials.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import type { GoInteger, Kind } from "./option.ts";
 
@@ -32,6 +33,10 @@ export const goRanges: Readonly<Record<GoInteger, GoIntegerRange>> = {
  * @throws Error with the message of Go's `flag` package or of etcd's custom flag types.
  */
 export function parseValue(kind: Kind, text: string): Plain | undefined {
+  return parseQuietly(text, () => parseKind(kind, text));
+}
+
+function parseKind(kind: Kind, text: string): Plain | undefined {
   switch (kind.type) {
     case "text":
     case "retention":

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { parseInitialCluster } from "./bootstrap.ts";
+import { entries } from "./config.ts";
 import { redactArgs } from "./redact.ts";
 import { load } from "./testing/load.ts";
 
@@ -24,15 +26,30 @@ describe("redactArgs", () => {
 });
 
 describe("a malformed value with a password", () => {
-  for (const flag of ["witness", "witness-user", "shared-log", "backup-to"]) {
+  const urls = [..."@, /#", "://"].map((mark) => `https://u:SECRET${mark}SECRET@h:1/k`);
+  const malformed = [...urls, "me:SECRET@h:1/k", "https:/u:SECRET@h/k"];
+  const stores = ["witness", "witness-user", "shared-log", "backup-to"];
+  const addresses = entries
+    .map(([, { flag }]) => flag)
+    .filter((flag) => /(urls|endpoints|address|srv|cors|initial-cluster)$/.test(flag));
+
+  it("is not quoted by the parser of --initial-cluster", () => {
+    for (const value of malformed)
+      assert.throws(
+        () => parseInitialCluster(`a=${value}`),
+        ({ message }: Error) => !message.includes("SECRET"),
+      );
+  });
+
+  for (const flag of [...stores, ...addresses]) {
     it(`is not displayed for --${flag}`, async () => {
-      const urls = [..."@, /#"].map((mark) => `https://u:SECRET${mark}SECRET@h:1/k`);
       assert.doesNotMatch(redactArgs(urls.map((url) => `--${flag}x=${url}`)).join(), /SECRET/);
-      for (const value of [...urls, "me:SECRET@h:1/k", "https:/u:SECRET@h/k", "s3://b/k?key=SECRET"]) {
+      for (const value of [...malformed, `s3://b/k?${stores.includes(flag) ? "key" : "password"}=SECRET`]) {
         const inputs = [
           { args: [`--${flag}`, value] },
+          { args: [`--${flag}=${value}`] },
           { args: [`---${flag}=${value}`] },
-          { env: { [`ETCD_${flag.toUpperCase().replace("-", "_")}`]: value } },
+          { env: { [`ETCD_${flag.toUpperCase().replaceAll("-", "_")}`]: value } },
           ...["", "*", "|", "!"].map((mark) => ({
             args: ["--config-file=c"],
             files: { c: `${flag}: ${mark}${value}` },

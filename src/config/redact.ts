@@ -1,7 +1,9 @@
 /**
  * Redacts configuration for display. An option's `secret` property determines whether its value is hidden.
  */
+import { goQuote } from "../lib/go-quote.ts";
 import { fieldOfFlag, options } from "./config.ts";
+import { hasCredentials } from "./credentials.ts";
 import { parseSharedLogUrl } from "./shared-log-url.ts";
 import { parseWitnessUrl } from "./witness-url.ts";
 
@@ -48,7 +50,15 @@ function isMalformed(flag: string, value: string): boolean {
 export function redactValue(flag: string, value: string): string {
   if (value !== "" && (isSecret(flag) || isMalformed(flag, value))) return redacted;
   if (flag === options.sharedLog.flag) return value.replace(/^([^/]*\/\/).*@/s, `$1${redacted}@`);
-  return value
+  const shown = redactUrls(value);
+  // What remains is in no recognizable URL.
+  return hasCredentials(shown.replaceAll(`://${redacted}@`, ":").replace(passwordParameter, ""))
+    ? redacted
+    : shown;
+}
+
+function redactUrls(text: string): string {
+  return text
     .replace(passwordParameter, `$1${redacted}`)
     .replace(databaseCredentials, withoutCredentials)
     .replace(urlCredentials, withoutCredentials);
@@ -68,15 +78,18 @@ export function redactArgs(args: readonly string[]): string[] {
     // Also matches `--auth-token= TOKEN`, with a stray space.
     const previous = /^-+(?!-)([^=]+)=?$/.exec(args[at - 1] ?? "")?.[1] ?? "";
     const isValue = !args[at - 1]?.endsWith("=") || !arg.startsWith("-");
-    const hasCredentials = isSecret(previous) || (parsers.has(previous) && !arg.startsWith("-"));
-    if (hasCredentials && isValue) return redactValue(previous, arg);
+    const takesCredentials = isSecret(previous) || (parsers.has(previous) && !arg.startsWith("-"));
+    if (takesCredentials && isValue) return redactValue(previous, arg);
     return flag === undefined ? redactValue("", arg) : prefix + redactValue(flag, value!);
   });
 }
 
 /** Redacts an error message that may quote any of `args`. */
 export function redactMessage(message: string, args: readonly string[]): string {
+  const quotedValue = (arg: string) => goQuote(arg.replace(/^-[^=]*=/, ""));
   const replace = (text: string, displayed: string, at: number) =>
-    text.replaceAll(args[at]!, () => displayed);
-  return redactValue("", redactArgs(args).reduce(replace, message));
+    text
+      .replaceAll(args[at]!, () => displayed)
+      .replaceAll(quotedValue(args[at]!), () => quotedValue(displayed));
+  return redactUrls(redactArgs(args).reduce(replace, message));
 }

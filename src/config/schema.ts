@@ -5,6 +5,7 @@
  */
 import * as z from "zod/mini";
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
+import { credentialsReason, hasCredentials } from "./credentials.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
@@ -20,6 +21,7 @@ export function finishValue(kind: Kind, plain: unknown): unknown {
   // Custom transforms have specific messages. Otherwise, stating the expected type is more useful than zod's
   // "Invalid input".
   const own = result.error.issues.find((issue) => issue.code === "custom");
+  if (own && hasCredentials(String(plain))) throw new Error(credentialsReason);
   throw new Error(own ? own.message : expectation(kind));
 }
 

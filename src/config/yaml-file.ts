@@ -17,6 +17,7 @@ import {
   options,
   type SettingLocations,
 } from "./config.ts";
+import { hasCredentials } from "./credentials.ts";
 import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
 import { type Plain, toSafe } from "./parse-value.ts";
@@ -74,7 +75,9 @@ export function readYamlSettings(text: string, name: string): FromFile {
     // because a value can start on a later line.
     const lines = text.split("\n").slice(0, cause.at.line);
     const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
-    const secret = secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
+    const secret = hasCredentials(lines.at(-1) ?? "")
+      ? /[\w-]*/.exec(line.trim())![0]
+      : secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
     reader.addError(
       cause.at,
       secret === undefined ? cause.message : `${secret}: invalid YAML; put the value in quotes`,
@@ -177,9 +180,10 @@ class SettingsReader {
       put(this.#plain, field, replacement ? replacement.translate(plain) : plain);
       this.#values.set(field, finishValue(currentKind, this.#plain.get(field)));
     } catch (cause) {
+      const isHidden = mayHoldSecret(flag) || (value.kind === "scalar" && hasCredentials(value.text));
       const why =
         cause instanceof Mismatch
-          ? `${expectation(kind)}, found ${describeValue(cause.node, mayHoldSecret(flag))}`
+          ? `${expectation(kind)}, found ${describeValue(cause.node, isHidden)}`
           : messageOf(cause);
       this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }

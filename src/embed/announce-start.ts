@@ -88,7 +88,7 @@ const clusterFields = (config: Config) => ({
   "host-whitelist": config.hostWhitelist,
   ...(config.sharedLog === ""
     ? {
-        "initial-cluster": config.initialCluster,
+        "initial-cluster": redactValue("initial-cluster", config.initialCluster),
         "initial-cluster-state": config.initialClusterState,
         "initial-cluster-token": config.initialClusterToken,
       }

@@ -12,6 +12,7 @@ import {
   parseInitialCluster,
 } from "../config/bootstrap.ts";
 import { type Config, ConfigError } from "../config/config.ts";
+import { hasCredentials } from "../config/credentials.ts";
 import { HostNames } from "../lib/host-names.ts";
 import type { Logger } from "../lib/logger.ts";
 import { lookupHost } from "../lib/runtime/lookup-host.ts";
@@ -90,6 +91,11 @@ function checked(text: string): InitialCluster {
 }
 
 async function connect(config: Config): Promise<Client> {
+  // The client's errors quote its endpoints.
+  if (hasCredentials(config.discoveryEndpoints.join()))
+    throw new ConfigError(
+      "--discovery-endpoints must not contain credentials; use --discovery-user and --discovery-password",
+    );
   const { discoveryUser, discoveryPassword } = config;
   const colon = discoveryPassword === "" ? discoveryUser.indexOf(":") : -1;
   const user = {
