@@ -1,7 +1,6 @@
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
-import { WorkSlots } from "../../server/work-slots.ts";
 
 /**
  * Setting this header to `no` makes nginx forward each response chunk immediately instead of buffering it.
@@ -80,12 +79,6 @@ export function streamOf(
     { highWaterMark: 0 },
   );
 }
-
-/**
- * For the large messages of streams. One event can go to every watcher, and all its copies would otherwise be under construction at once.
- * A stream has at most one waiting, so admission limits the queue.
- */
-export const conversionSlots = new WorkSlots(4, Number.POSITIVE_INFINITY);
 
 /** Concatenates the chunks of `source`, yielding to the event loop whenever its budget is spent. */
 export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Array> {

@@ -284,3 +284,19 @@ describe("a server whose time budget other work uses up", () => {
     assert.deepEqual(log, ["ready"]);
   });
 });
+
+it("does not disconnect clients whose messages wait for the server to convert them", () => {
+  const { clock, memory: server, drain } = setUp();
+  const shed = new Set<number>();
+  for (let at = 0; at < 10; at++) {
+    const budget = server.open();
+    budget.shed = () => shed.add(at);
+    budget.unconvertedBytes = 400;
+    budget.changePending(at === 3 ? 410 : 400);
+  }
+  for (let check = 0; check < 40; check++) {
+    clock.advance(50);
+    drain();
+  }
+  assert.deepEqual([...shed], [3]);
+});

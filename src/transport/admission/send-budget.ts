@@ -83,12 +83,13 @@ class ReadPace {
     this.#ratio = ratio;
   }
 
-  check({ pendingBytes, drainedBytes }: ConnectionSendBudget): void {
+  check({ pendingBytes, drainedBytes, unconvertedBytes }: ConnectionSendBudget): void {
     if (this.checks === 0 || drainedBytes - this.#drainedBytes >= pendingBytes * this.#ratio) {
       this.#drainedBytes = drainedBytes;
       this.checks = 0;
     }
-    this.checks++;
+    // A client that has read all that was sent is waiting for the server.
+    if (unconvertedBytes === 0 || pendingBytes > unconvertedBytes) this.checks++;
   }
 }
 
@@ -166,6 +167,8 @@ export class ConnectionSendBudget {
   pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to streaming responses whose client has not read that stream. */
   unreadBytes = 0;
+  /** The part of `unreadBytes` in the messages of HTTP streams, which the server converts before the client can read them. */
+  unconvertedBytes = 0;
   /** Total bytes sent or dropped so far. */
   drainedBytes = 0;
   /** For how long the client has not read half of its pending bytes, and not even a sixteenth. */

@@ -252,7 +252,10 @@ export class LocalCall implements GrpcCall {
     if (bytes === 0) return;
     this.#chargedBytes += bytes;
     const { sendBudget } = this.peer;
-    if (sendBudget !== undefined && this.#isStreaming) sendBudget.unreadBytes += bytes;
+    if (sendBudget !== undefined && this.#isStreaming) {
+      sendBudget.unreadBytes += bytes;
+      sendBudget.unconvertedBytes += bytes;
+    }
     sendBudget?.changePending(bytes);
   }
 

@@ -22,12 +22,12 @@ import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/l
 import { RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
+import { streamJson, unsharedBytesMax } from "../json/stream-json.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import {
   bufferingHeader,
-  conversionSlots,
   isWithinBudget,
   type Measured,
   measure,
@@ -246,10 +246,10 @@ async function* responseChunks(
 
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
 async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Measured> {
-  const convert = () => measure(() => writeMessage(schemaOf(method.output), message, jsonOptions));
-  const takesSlot = method.kind !== "unary" && sizeOf(message) > singleStepBytesMax;
+  const generate = () => writeMessage(schemaOf(method.output), message, jsonOptions);
+  const mayShare = method.kind !== "unary" && sizeOf(message) > unsharedBytesMax;
   const { length, parts } = protocol.isJson
-    ? await (takesSlot ? conversionSlots.run(convert) : convert())
+    ? await (mayShare ? streamJson(`connect ${method.path}`, message, generate) : measure(generate))
     : { length: sizeOf(message), parts: message };
   if (protocol.trailer === undefined) return { length, parts };
   const prefix = envelopePrefix(0, length);

@@ -56,6 +56,21 @@ async function* linesOf(response: Response): AsyncGenerator<Record<string, unkno
 }
 
 describe("JSON gateway", () => {
+  it("sends a large event to many watches, each with its own ID", async () => {
+    const [key, value] = [base64("shared"), base64("0123456789".repeat(10_000))];
+    const ids = ["1", "1", "2", "1", "2"];
+    const watches = await Promise.all(
+      ids.map(async (watch_id) => linesOf(await post("/v3/watch", { create_request: { key, watch_id } }))),
+    );
+    await request("/v3/kv/put", { key, value });
+    for (const [at, lines] of watches.entries()) {
+      await lines.next();
+      const { watch_id, events } = (await lines.next()).value.result;
+      assert.deepEqual([watch_id, events[0].kv.value], [ids[at], value]);
+      await lines.return(undefined);
+    }
+  });
+
   it("puts and gets with either field naming style", async () => {
     const put = await request("/v3/kv/put", { key: base64("a"), value: base64("1") });
     assert.equal(put.status, 200);

@@ -28,9 +28,8 @@ import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import {
   bufferingHeader,
-  conversionSlots,
   isWithinBudget,
-  joinChunks,
+  type Measured,
   measure,
   runStep,
   streamOf,
@@ -40,6 +39,7 @@ import { RequestConverter } from "./convert-request.ts";
 import { gatewayPaths } from "./paths.ts";
 import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
 import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
+import { streamJson, unsharedBytesMax } from "./stream-json.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 
 export interface GatewayOptions {
@@ -251,12 +251,19 @@ class GatewayExchange {
       const headers = { "Content-Type": "application/json" };
       return new Response(errorLine(code, message), { status: httpStatusOf(code), headers });
     }
-    // Each message is one write and therefore one HTTP chunk, as in etcd: etcd3gw and etcd3-py parse chunk by chunk.
+    // Each message is one HTTP chunk, as in etcd: etcd3gw and etcd3-py parse chunk by chunk.
+    let pieces: Iterator<Uint8Array, undefined> | undefined;
     const next = async (): Promise<string | Uint8Array | undefined> => {
       try {
+        const piece = pieces?.next().value;
+        if (piece !== undefined) return piece;
+        pieces = undefined;
         const message = first ?? (await call.next());
         first = undefined;
-        return message && (await this.#line(message));
+        const line = message && (await this.#line(message));
+        if (line === undefined || line instanceof Uint8Array) return line;
+        pieces = inOneChunk(line.length, line.parts);
+        return pieces.next().value;
       } catch (error) {
         if (failed) return undefined;
         failed = true;
@@ -271,10 +278,10 @@ class GatewayExchange {
     );
   }
 
-  #line(message: MessageParts): Uint8Array | Promise<Uint8Array> {
+  #line(message: MessageParts): Uint8Array | Promise<Uint8Array | Measured> {
     const output = schemaOf(this.#method.output);
     const options = { ...this.#writeOptions, escapeHtml: true };
-    if (sizeOf(message) <= singleStepBytesMax) {
+    if (sizeOf(message) <= unsharedBytesMax) {
       return runStep(() => Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]));
     }
     function* chunks(): Generator<Uint8Array> {
@@ -282,7 +289,7 @@ class GatewayExchange {
       yield* writeMessage(output, message, options);
       yield lineEnd;
     }
-    return conversionSlots.run(() => joinChunks(chunks()));
+    return streamJson(`${this.#isPlain ? "plain" : "base64"} ${output.typeName}`, message, chunks);
   }
 
   get #writeOptions(): WriteOptions {

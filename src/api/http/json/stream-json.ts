@@ -1,0 +1,47 @@
+/**
+ * Converts the large messages of streams. One event can go to thousands of watchers, so equal messages share their JSON, and few
+ * others are under construction at once.
+ */
+import { WorkSlots } from "../../../server/work-slots.ts";
+import type { MessageParts } from "../../../transport/local/local-call.ts";
+import { joinChunks, type Measured } from "../text-stream.ts";
+
+/** A message of up to this size is converted for each stream. */
+export const unsharedBytesMax = 4 * 1024;
+/** A socket copies what the kernel does not accept, so shared JSON is written in pieces of this size. */
+const pieceBytes = 16 * 1024;
+/** Watchers get different messages for one event, for example with and without `prev_kv`. */
+const recentMax = 8;
+
+interface Conversion {
+  readonly format: string;
+  readonly message: MessageParts;
+  readonly json: Promise<Uint8Array>;
+}
+
+/** A stream has at most one conversion waiting, so admission limits the queue. */
+const slots = new WorkSlots(4, Number.POSITIVE_INFINITY);
+let recent: WeakRef<Conversion>[] = [];
+
+const isEqual = (a: MessageParts, b: MessageParts): boolean =>
+  a.length === b.length && a.every((part, at) => part === b[at] || Buffer.compare(part, b[at]!) === 0);
+
+/** Resolves to the output of `generate`, which must depend only on `format` and `message`. */
+export async function streamJson(
+  format: string,
+  message: MessageParts,
+  generate: () => Iterable<Uint8Array>,
+): Promise<Measured> {
+  const shared = recent
+    .map((reference) => reference.deref())
+    .find((other) => other?.format === format && isEqual(other.message, message));
+  const conversion = shared ?? { format, message, json: slots.run(() => joinChunks(generate())) };
+  if (!shared) recent = [new WeakRef(conversion), ...recent].slice(0, recentMax);
+  const json = await conversion.json;
+  // Unshared JSON is written at once, or that of all streams would be in memory together.
+  return { length: json.length, parts: shared ? piecesOf(json) : [json] };
+}
+
+function* piecesOf(bytes: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
+}
