@@ -28,6 +28,8 @@ const unitsPerCheck = 16;
 
 /** A connection that keeps no more than this may use the reserve, so that one greedy client cannot lock the others out. */
 const modestBytesMax = 96 * KiB;
+/** How much it may use, in multiples of the reserve. Renewals come first, for clients that bring their leases from another member. */
+const reserves = { other: 1, grant: 1.5, renewal: 3 };
 
 /** The methods that free or preserve something, by their gRPC or JSON path. */
 const releasingPath = /\/(unlock|resign|(lease)?(revoke|keepalive)|deleterange|compact(ion)?)$/i;
@@ -62,7 +64,7 @@ export interface AccountHost {
   /** The part of `memory.keptBytes` that belongs to connections without an identity. */
   anonymousKeptBytes: number;
   /** Like `memory.fits`, after closing connections without an identity if necessary. */
-  makeFit(bytes: number, mayUseReserve: boolean): boolean;
+  makeFit(bytes: number, extraBytes: number): boolean;
   /** The number of connections that `Account.pause` has paused. */
   pausedConnections: number;
   /** Returns whether another connection may have an identity, closing an idle one if necessary. */
@@ -105,14 +107,26 @@ export class Account extends RequestAccount {
     if (this.isAnonymous) this.#host.anonymousKeptBytes += bytes;
   }
 
-  /** Keeps `bytes` if there is memory for them now. */
-  tryKeep(bytes: number): boolean {
+  /** Keeps `bytes` if there is memory for them now. The connection is then no longer surplus. */
+  tryKeep(bytes: number, purpose: keyof typeof reserves = "other"): boolean {
     const host = this.#host;
     const isModest = this.#keptBytes + bytes <= modestBytesMax;
-    if (!(this.isAnonymous ? host.memory.fits(bytes, isModest) : host.makeFit(bytes, isModest))) return false;
+    let extraBytes = isModest ? reserves[purpose] * host.memory.reserveBytes : 0;
+    // Connections that are only passing through must not keep a lease out.
+    if (purpose !== "other") for (const other of host.surplus) extraBytes += other.#keptBytes;
+    if (!(this.isAnonymous ? host.memory.fits(bytes, extraBytes) : host.makeFit(bytes, extraBytes)))
+      return false;
     this.keep(bytes);
     host.surplus.delete(this);
     return true;
+  }
+
+  /**
+   * Ensures that no new connection replaces this one, whose lease would then expire.
+   * @throws EtcdError if there is no memory for that.
+   */
+  admitLease(): void {
+    if (this.#host.surplus.has(this) && !this.tryKeep(0, "grant")) throw this.reject();
   }
 
   /**

@@ -133,7 +133,7 @@ export class Admission implements AccountHost {
 
   /** Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or `Account.trust`. */
   open(isAnonymous: boolean, authenticator?: Authenticator): Account {
-    const fits = this.makeFit(overheadBytes.connection, true);
+    const fits = this.makeFit(overheadBytes.connection);
     if (fits && this.surplus.size > 0) this.surplus.clear();
     const isSurplus = !fits && !this.#closeIdle(unusedMs);
     if (isSurplus && this.surplus.size >= this.#surplusMax) this.#closeSurplus();
@@ -142,14 +142,16 @@ export class Admission implements AccountHost {
     return account;
   }
 
-  /** Closes the oldest surplus connection of the larger group, so that a flood without an identity replaces only itself. */
+  /** Closes an old surplus connection of the larger group, so that a flood without an identity replaces only itself. */
   #closeSurplus(): void {
     const all = [...this.surplus];
     const anonymous = all.filter(({ isAnonymous }) => isAnonymous);
     this.#isSurplusAnonymous = anonymous.length > all.length / 2;
     const isFlood = this.anonymous.accounts.size > 2 * this.#surplusMax;
     this.#replacedMs = isFlood ? Number.NEGATIVE_INFINITY : this.clock.monotonicMs();
-    (this.#isSurplusAnonymous ? anonymous : all)[0]?.evict(memoryShortReason);
+    // Calls in progress are spared, but not at the cost of the newer half, which may not have had time for a call.
+    const idle = all.find(({ heldBytes }, at) => heldBytes === 0 && at < all.length / 2);
+    (this.#isSurplusAnonymous ? anonymous[0] : (idle ?? all[0]))?.evict(memoryShortReason);
   }
 
   /**
@@ -187,9 +189,9 @@ export class Admission implements AccountHost {
     });
   }
 
-  makeFit(bytes: number, mayUseReserve: boolean): boolean {
+  makeFit(bytes: number, extraBytes = this.memory.reserveBytes): boolean {
     const { memory, requests } = this;
-    for (let closed = 0; !memory.fits(bytes, mayUseReserve); closed++) {
+    for (let closed = 0; !memory.fits(bytes, extraBytes); closed++) {
       if (requests.heldBytes > requests.maxBytes) requests.relieveLater();
       const isFlood = this.anonymousKeptBytes > memory.reserveBytes;
       if (!isFlood || closed === closedPerClaimMax || !this.#closeAnonymous(idleGraceMs, memoryShortReason))
@@ -223,7 +225,7 @@ export class Admission implements AccountHost {
 
   /** Connections that have sent nothing take little memory, but each may start a TLS handshake at any time. */
   #fitsUndecided(count: number): boolean {
-    return this.makeFit((count * overheadBytes.connection) / 2, true);
+    return this.makeFit((count * overheadBytes.connection) / 2);
   }
 
   admitIdentified(): boolean {

@@ -87,7 +87,7 @@ export class AdmittedRequest {
       account.onCallKept?.();
       proceed();
     };
-    if (account.tryKeep(bytes)) done(true);
+    if (account.tryKeep(bytes, handler.isUrgent && account.keptCalls === 0 ? "renewal" : "other")) done(true);
     // Logins and lease renewals then count as short calls.
     else if (handler.isUrgent || handler.isLogin) proceed();
     else {

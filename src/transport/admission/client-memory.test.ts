@@ -37,7 +37,7 @@ describe("long-lived state", () => {
   it("grows until memory is short, and within its promised size until memory is critical", () => {
     assert.deepEqual(
       [0.5, 1, 2, 4].map((factor) => fill(setUp(factor).account)),
-      [94, 47, 41, 24],
+      [126, 63, 41, 24],
     );
   });
 
@@ -76,6 +76,15 @@ describe("long-lived state", () => {
     const later = open(2_000, false);
     assert.equal(closed([account, ...later.slice(0, 300), ...later.slice(-100)]), 0);
     assert.ok(closed(later) > 1_000);
+  });
+
+  it("replaces an idle surplus connection before one with a call in progress", () => {
+    const { open, account } = setUp();
+    fill(account);
+    const busy = open(700, false).slice(-20);
+    for (const each of busy) each.charge(KiB);
+    open(1_000, false);
+    assert.equal(closed(busy), 0);
   });
 
   it("leaves each surplus connection about a second, although replaced clients reconnect at once", () => {

@@ -12,7 +12,9 @@ const loadBytes = 32 * KiB * KiB;
 
 /** The thresholds for a limit, in bytes. */
 const levelsOf = (limitBytes: number) => ({
-  /** Measured use above which the rest is needed for short calls. */
+  /** Measured use up to which long-lived state is admitted. The rest is needed for short calls. */
+  full: (limitBytes * 3) / 4 - loadBytes / 2,
+  /** Measured use above which short calls stay within their budget. */
   short: (limitBytes * 3) / 4 - loadBytes,
   /** Measured use that only live data reaches, because it triggers a full collection. */
   high: (limitBytes * 3) / 4,
@@ -80,10 +82,10 @@ export class ClientMemory {
     );
   }
 
-  /** Whether `bytes` more state may be kept. */
-  fits(bytes: number, mayUseReserve: boolean): boolean {
+  /** Whether `bytes` more state may be kept, if the total may exceed the capacity by `extraBytes`. */
+  fits(bytes: number, extraBytes: number): boolean {
     const { guaranteed, promised, critical } = this.#levels;
-    const wantedBytes = this.keptBytes + bytes - (mayUseReserve ? this.reserveBytes : 0);
+    const wantedBytes = this.keptBytes + bytes - extraBytes;
     if (wantedBytes <= guaranteed) return true;
     return this.#sample(bytes) <= critical && wantedBytes <= Math.max(promised, this.#capacityBytes);
   }
@@ -97,7 +99,7 @@ export class ClientMemory {
       this.#usedBytes = measure();
       this.#sampledMs = this.#clock.monotonicMs();
       this.#unsampledBytes = 0;
-      const freeBytes = this.#levels.short - this.#usedBytes;
+      const freeBytes = this.#levels.full - this.#usedBytes;
       if (freeBytes > 0) this.#capacityBytes = this.keptBytes + freeBytes;
     }
     return this.#usedBytes;

@@ -186,3 +186,26 @@ describe("a connection with more lock waiters than the request budget has stream
     );
   });
 });
+
+it("a full member refuses new leases, and keeps the connections of those that it has granted", async () => {
+  const server = await BoundedServer.start(limits, undefined, 4 * 1024 * 1024);
+  const grant = (client: RawClient) =>
+    call(client, "/etcdserverpb.Lease/LeaseGrant", encode("LeaseGrantRequest", { TTL: 600n }));
+  try {
+    const holders: RawClient[] = [];
+    let error = "";
+    while (error === "" && holders.length < 70) {
+      holders.push(await server.readingClient());
+      ({ error } = await grant(holders.at(-1)!));
+    }
+    assert.match(error, /--memory-limit/);
+    // The refused client can still renew a lease from another member.
+    nextId += 2;
+    holders.at(-1)!.call(nextId, "/etcdserverpb.Lease/LeaseKeepAlive");
+    await holders.at(-1)!.sync();
+    for (let count = 0; count < 8; count++) await call(await server.readingClient(), putPath, put);
+    for (const holder of holders) assert.equal((await grant(holder)).error, "");
+  } finally {
+    await server.stop();
+  }
+});

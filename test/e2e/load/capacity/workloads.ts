@@ -66,6 +66,23 @@ export class Fleet {
     });
   }
 
+  /** Grants a lease on a new connection, and renews it once on a stream that stays open. */
+  async holdLease(): Promise<void> {
+    const client = this.connect();
+    const granted = await client.unary(
+      "/etcdserverpb.Lease/LeaseGrant",
+      encode("LeaseGrantRequest", { TTL: 3600n }),
+    );
+    await new Promise((resolve, reject) => {
+      const call = client.call("/etcdserverpb.Lease/LeaseKeepAlive", resolve);
+      call.ended.catch((error: unknown) => {
+        this.lost++;
+        reject(error);
+      });
+      call.send(encode("LeaseKeepAliveRequest", { ID: decode("LeaseGrantResponse", granted).ID }));
+    });
+  }
+
   close(): void {
     for (const client of this.#clients) client.close();
     for (const socket of this.#sockets) socket.destroy();
@@ -114,6 +131,8 @@ export const workloads: Readonly<Record<string, Workload>> = {
     batch: 20,
     start: async (fleet) => ({ add: () => times(20, () => fleet.watch(fleet.connect(), 36, "/resources")) }),
   },
+  /** A connection that keeps a lease alive. */
+  leases: { batch: 20, start: async (fleet) => ({ add: () => times(20, () => fleet.holdLease()) }) },
   /** Of different keys, on one connection. */
   watchers: {
     batch: 1000,
