@@ -322,6 +322,11 @@ const explore: Case[] = [
   { name: "Explore/TimesOf with too many revisions", request: () => revisions(400_000), error: /more than/ },
   { name: "Explore/AuditLines", request: () => revisions(200), bytesMin: 100_000 },
   { name: "Explore/ClusterState" },
+  {
+    name: "Explore/CheckCluster",
+    request: after([addUser], { name, password: long("", 72) }),
+    cleanUp: deleteUser,
+  },
   { name: "Explore/BackupState" },
   { name: "Explore/ListRecoveryPoints", bytesMin: 0 },
   { name: "Explore/DefragmentMember", error: /member not found/ },

@@ -11,6 +11,7 @@ import { freePort } from "../../../framework/ports.ts";
 import { Report } from "../../../framework/report.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
+import { tool } from "../../../framework/tools.ts";
 import { burst, lightLoad, workloads } from "./workloads.ts";
 
 const { binary, dir, options } = setUpSuite(
@@ -18,30 +19,33 @@ const { binary, dir, options } = setUpSuite(
   {
     members: { type: "string", default: "1,3" },
     limits: { type: "string", default: "64,128" },
+    "light-seconds": { type: "string", default: "600" },
     load: { type: "string", default: "light,heavy" },
   },
   `  --members N,...  the cluster sizes to test (default: 1,3)
   --load NAME,...  light, heavy or both (default)
-  --limits N,...   the limits in MiB for heavy load (default: 64,128)`,
+  --limits N,...   the limits in MiB for heavy load (default: 64,128)
+  --light-seconds N  the duration of light load, during which etcd's memory grows (default: 600)`,
 );
 const report = new Report({ prefix: "memory" });
 const MiB = 1024 * 1024;
 let started = 0;
 
-async function startCluster(size: number, limitMiB: number): Promise<ServerProcess[]> {
+/** A limit of 0 is the default. */
+async function startCluster(size: number, limitMiB: number, server = binary): Promise<ServerProcess[]> {
   const peerPorts: number[] = [];
   while (peerPorts.length < size) peerPorts.push(await freePort());
   const cluster = peerPorts.map((port, at) => `m${at}=http://127.0.0.1:${port}`).join();
   // Leader changes fail requests, so the election timeout allows for a busy host.
   const flags = [
     `--initial-cluster=${cluster}`,
-    `--memory-limit=${limitMiB * MiB}`,
+    ...(limitMiB > 0 ? [`--memory-limit=${limitMiB * MiB}`] : []),
     "--election-timeout=5000",
   ];
   return Promise.all(
     peerPorts.map((peerPort, at) =>
       ServerProcess.ready({
-        binary,
+        binary: server,
         dir: join(dir, `${++started}`),
         peerPort,
         flags: [...flags, `--name=m${at}`],
@@ -66,28 +70,36 @@ async function peakDuring(servers: readonly ServerProcess[], run: () => Promise<
   return peakBytes;
 }
 
-/** etcd 3.7.5's anonymous memory in MiB: after ten minutes of ten updates per second, and a minute after `burst`. */
-const etcdMiB = { single: [22, 31], cluster: [27, 41] } as const;
-
-async function checkLightLoad(size: number, limitMiB: number): Promise<void> {
-  const servers = await startCluster(size, limitMiB);
-  const clients = servers.map(({ url }) => new GrpcClient(url));
-  const [steadyMiB, afterBurstMiB] = etcdMiB[size === 1 ? "single" : "cluster"];
-  async function settlesBelow(boundMiB: number): Promise<void> {
-    await lightLoad(clients, 55);
-    const usedMiB = (await peakDuring(servers, () => lightLoad(clients, 5))) / MiB;
-    console.log(`anonymous memory: ${usedMiB.toFixed(1)} MiB`);
-    assert.ok(usedMiB <= boundMiB, `${usedMiB} MiB exceed ${boundMiB} MiB`);
+/** Runs the same load on etcd and on etclite, without and with a limit, at the same time. */
+async function checkLightLoad(size: number): Promise<void> {
+  const clusters = [
+    await startCluster(size, 0, await tool("etcd")),
+    await startCluster(size, 0),
+    await startCluster(size, 64),
+  ];
+  for (const hasBurst of [false, true]) {
+    const settledMiB = async (servers: readonly ServerProcess[]) => {
+      const clients = servers.map(({ url }) => new GrpcClient(url));
+      if (hasBurst) await burst(clients);
+      await lightLoad(clients, hasBurst ? 55 : Number(options["light-seconds"]) - 5);
+      const usedBytes = await peakDuring(servers, () => lightLoad(clients, 5));
+      for (const client of clients) client.close();
+      return Number((usedBytes / MiB).toFixed(1));
+    };
+    const check = async () => {
+      const [etcdMiB, ...ownMiB] = await Promise.all(clusters.map(settledMiB));
+      console.log(
+        `anonymous memory: ${ownMiB[0]} MiB; with a limit of 64 MiB, ${ownMiB[1]} MiB; etcd ${etcdMiB} MiB`,
+      );
+      assert.ok(Math.max(...ownMiB) <= etcdMiB!, "etcd uses less");
+    };
+    await report.check(
+      `${size} members: at most etcd's memory ${hasBurst ? "after a burst" : "under light load"}`,
+      check,
+      1_800_000,
+    );
   }
-  const name = `${size} members, ${limitMiB === 0 ? "no limit" : `${limitMiB} MiB`}: at most etcd's memory`;
-  await report.check(`${name} under light load`, () => settlesBelow(steadyMiB), 600_000);
-  await report.check(
-    `${name} after a burst`,
-    () => burst(clients).then(() => settlesBelow(afterBurstMiB)),
-    600_000,
-  );
-  for (const client of clients) client.close();
-  await Promise.all(servers.map((server) => server.kill()));
+  await Promise.all(clusters.flat().map((server) => server.kill()));
 }
 
 async function checkHeavyLoad(size: number, limitMiB: number): Promise<void> {
@@ -112,9 +124,9 @@ async function checkHeavyLoad(size: number, limitMiB: number): Promise<void> {
   await Promise.all(servers.map((server) => server.kill()));
 }
 
-for (const size of options.members.split(",").map(Number)) {
-  if (options.load.includes("light")) await Promise.all([checkLightLoad(size, 0), checkLightLoad(size, 64)]);
-  if (!options.load.includes("heavy")) continue;
+const sizes = options.members.split(",").map(Number);
+if (options.load.includes("light")) await Promise.all(sizes.map(checkLightLoad));
+for (const size of options.load.includes("heavy") ? sizes : []) {
   for (const limitMiB of options.limits.split(",").map(Number)) await checkHeavyLoad(size, limitMiB);
 }
 
