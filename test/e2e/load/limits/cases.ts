@@ -116,9 +116,9 @@ const lease: Case[] = [
   {
     name: "Lease/LeaseRevoke",
     async request(f) {
-      await f.call("Lease/LeaseGrant", spareLease);
-      await f.putSmallKeys("gone/", 20_000, spareLease.ID);
-      return { ID: spareLease.ID };
+      const { ID } = await f.call<{ ID: bigint }>("Lease/LeaseGrant", { TTL: spareLease.TTL });
+      await f.putSmallKeys("gone/", 20_000, ID);
+      return { ID };
     },
   },
   { name: "Lease/LeaseKeepAlive", request: () => ({ ID: sharedLease }), isEndless: true },
