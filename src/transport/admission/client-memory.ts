@@ -13,7 +13,10 @@ const loadBytes = 32 * KiB * KiB;
 /** The thresholds for a limit, in bytes. */
 const levelsOf = (limitBytes: number) => ({
   /** Measured use up to which long-lived state is admitted. The rest is needed for short calls. */
-  full: (limitBytes * 3) / 4 - loadBytes / 2,
+  full: Math.max(
+    (limitBytes * 3) / 4 - loadBytes,
+    Math.min((limitBytes * 7) / 8 - loadBytes, (limitBytes * 5) / 8),
+  ),
   /** Measured use above which short calls stay within their budget. */
   short: (limitBytes * 3) / 4 - loadBytes,
   /** Measured use that only live data reaches, because it triggers a full collection. */
