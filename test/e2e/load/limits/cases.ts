@@ -319,7 +319,11 @@ const explore: Case[] = [
   },
   { name: "Explore/RevisionAt", request: () => ({ time_ms: BigInt(Date.now()) }) },
   { name: "Explore/TimesOf", request: () => revisions(1_000), bytesMin: 4_000 },
-  { name: "Explore/TimesOf with too many revisions", request: () => revisions(400_000), error: /more than/ },
+  {
+    name: "Explore/TimesOf with too many revisions",
+    request: () => revisions(400_000),
+    error: /more than|a JSON request is larger than \d+ values/,
+  },
   { name: "Explore/AuditLines", request: () => revisions(200), bytesMin: 100_000 },
   { name: "Explore/ClusterState" },
   {
