@@ -22,7 +22,8 @@ export function settingsOf(config: Config): RaftServerSettings {
     quotaBackendBytes: config.quotaBackendBytes,
     storeLimits: {
       memtableBytes: MiB,
-      busyMemtableBytes: Math.min(4 * MiB, memory.overlayBytes / 8),
+      // The largest size at which a sealed and an active memtable do not pace proposals.
+      busyMemtableBytes: Math.min(8 * MiB, memory.overlayBytes / 4),
       // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
       // backend writes per put, against 18 KB with 50 ms.
       memtableDelayMs: 5000,
