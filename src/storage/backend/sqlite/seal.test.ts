@@ -125,3 +125,34 @@ it("opens a consistent copy that has a corrupt row, and detects it when it is re
     await opened.close();
   }
 });
+
+it("reuses the -wal file, and rejects its old frames if the new header is lost", { timeout }, async () => {
+  const { dir, backend: first } = await changed("reused", changes["an overwritten key"]!);
+  await first.close();
+  const [file, walBytesMax] = [join(dir, "store.db"), 100_000];
+  const backend = await openSqliteBackend({ dir, sync: false, walBytesMax });
+  const write = async (from: number, to: number) => {
+    const value = new Uint8Array(1000);
+    const meta = Array.from({ length: to - from }, (_, n) => ({
+      bucket: "authUsers",
+      key: keyOf(from + n),
+      value,
+    }));
+    await backend.write({ ...backend.position, versions: [], meta });
+    // The reply follows the checkpoint after the write.
+    await backend.sync();
+  };
+  await write(0, 1);
+  const oldFrames = readFileSync(`${file}-wal`);
+  await write(100, 300);
+  const checkpointed = statSync(file).mtimeMs;
+  await write(1, 2);
+  assert.equal(statSync(`${file}-wal`).size, walBytesMax);
+  assert.equal(statSync(file).mtimeMs, checkpointed, "a small write causes no further checkpoint");
+  const db = openReader(await sqliteDriver(), file, 1024 * 1024);
+  assert.equal(isCopy(db, file, walBytesMax), false);
+  db.close();
+  await backend.close();
+  writeFileSync(`${file}-wal`, oldFrames);
+  await assert.rejects(open(dir), rejected);
+});

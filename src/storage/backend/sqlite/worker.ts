@@ -76,7 +76,7 @@ function handle(request: Request): void {
   // The main thread terminates the worker after this reply.
   if (request.kind === "close") return;
   // Maintenance runs after the reply, so that it does not delay the caller.
-  runMaintenance(() => writer?.needsCheckpoint && writer.checkpoint());
+  runMaintenance(() => writer?.checkpointIfDue());
   const writtenBytes = writer.bytesWritten - bytesBefore;
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);

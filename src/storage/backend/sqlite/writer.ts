@@ -55,6 +55,8 @@ const moveValuesMs = 10;
 const walFraction = 1 / 8;
 const smallWalBytes = 256 * 1024;
 
+type CheckpointMode = "RESTART" | "TRUNCATE";
+
 export class SqliteWriter {
   readonly file: string;
   readonly #options: WriterOptions;
@@ -68,7 +70,6 @@ export class SqliteWriter {
   readonly #updateState: SqliteStatement;
   readonly #begin: SqliteStatement;
   readonly #commit: SqliteStatement;
-  readonly #checkpoint: SqliteStatement<{ busy: number }>;
   readonly #pageCount: SqliteStatement<{ page_count: number }>;
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
@@ -104,7 +105,7 @@ export class SqliteWriter {
       this.#state = readState(db, file);
       this.#durable = this.#state;
       this.#pageSize = Number(pragmaValue(db, "page_size"));
-      this.#checkpoint = db.prepare("PRAGMA wal_checkpoint(TRUNCATE)");
+      pragmaValue(db, `journal_size_limit = ${Math.floor(options.walBytesMax)}`);
       this.#seal = new SealWriter(db, file, this.#state);
       this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
@@ -337,11 +338,14 @@ export class SqliteWriter {
     }
   }
 
-  /** Whether the WAL exceeds `walBytesMax` or its share of the free disk space. */
-  get needsCheckpoint(): boolean {
+  /**
+   * Checkpoints a WAL that exceeds `walBytesMax` or its share of the free disk space. If there is space, the file is
+   * reused, because overwriting and syncing its blocks costs less than allocating them again.
+   */
+  checkpointIfDue(): void {
     const bytes = this.#walBytes();
-    if (bytes > this.#options.walBytesMax) return true;
-    return bytes > smallWalBytes && bytes > this.#availableBytes() * walFraction;
+    if (bytes > smallWalBytes && bytes > this.#availableBytes() * walFraction) this.checkpoint();
+    else if (bytes > this.#options.walBytesMax) this.#sealAndCheckpoint("checkpoint", "RESTART");
   }
 
   /** Copies the WAL into the database, syncs both, and truncates the WAL. */
@@ -349,11 +353,16 @@ export class SqliteWriter {
     if (this.#walBytes() > 0) this.#sealAndCheckpoint("checkpoint");
   }
 
-  #sealAndCheckpoint(occasion: SealOccasion): void {
+  #sealAndCheckpoint(occasion: SealOccasion, mode: CheckpointMode = "TRUNCATE"): void {
     if (this.#fatalError || !hasSpaceForCheckpoint(this.#db, this.file)) return;
     try {
-      this.#announceCheckpoint(occasion);
-      if (this.#runCheckpoint()) this.#durable = this.#state;
+      // Otherwise a restart after a crash during the checkpoint would mistake the modified file for a copy.
+      this.#writeSeal(occasion);
+      if (this.#runCheckpoint(mode)) {
+        this.#durable = this.#state;
+        // The first commit shortens the file to `walBytesMax`, so it exceeds that again only when it is full.
+        if (mode === "RESTART") this.#writeSeal("transaction");
+      }
       this.#isCheckpointOwed = false;
     } catch (error) {
       // If the database could not grow or a read failed, the WAL is intact for the next checkpoint.
@@ -365,11 +374,11 @@ export class SqliteWriter {
   }
 
   /** Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly. */
-  #runCheckpoint(): boolean {
+  #runCheckpoint(mode: CheckpointMode): boolean {
     const timeoutMs = pragmaValue(this.#db, "busy_timeout");
     if (this.#isCheckpointBlocked) pragmaValue(this.#db, "busy_timeout = 20");
     try {
-      this.#isCheckpointBlocked = this.#checkpoint.all()[0]?.busy !== 0;
+      this.#isCheckpointBlocked = pragmaValue(this.#db, `wal_checkpoint(${mode})`) !== 0;
     } finally {
       pragmaValue(this.#db, `busy_timeout = ${timeoutMs}`);
     }
@@ -448,11 +457,8 @@ export class SqliteWriter {
     this.#fatalError ??= toBackendError(error, this.file);
   }
 
-  /**
-   * Writes a seal that announces a checkpoint. Otherwise a restart after a crash during the checkpoint would
-   * mistake the modified file for a copy and check all of it.
-   */
-  #announceCheckpoint(occasion: SealOccasion): void {
+  /** Commits a seal by itself, unless the disk is full. */
+  #writeSeal(occasion: SealOccasion): void {
     try {
       this.#seal.write(this.#state, occasion);
     } catch (error) {
