@@ -2,12 +2,12 @@
  * Measures what SQLite and the kernel cost without a server, for the workloads in which etclite leads etcd by little or not at all.
  * Run `bun bench/floors.ts`. It prints CPU time, to be compared with that of the same workload in `npm run bench`.
  */
-import { Database } from "bun:sqlite";
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
+import { sqliteDriver } from "../src/lib/runtime/sqlite-driver.ts";
 import { schema } from "../src/storage/backend/sqlite/schema.ts";
 
 function measure(name: string, run: () => void): void {
@@ -18,8 +18,8 @@ function measure(name: string, run: () => void): void {
 }
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-floors-"));
-const db = new Database(join(dir, "store.db"));
-db.run(`PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 8192;
+const db = (await sqliteDriver()).open(join(dir, "store.db"), { readOnly: false });
+db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 8192;
   PRAGMA cache_size = -4096; ${schema.join(";")}`);
 
 const randomKeys = () => Array.from({ length: 10_000 }, () => randomBytes(22)).sort(Buffer.compare);
@@ -28,17 +28,19 @@ const insertLog = db.prepare("INSERT INTO log VALUES (?1, ?1, 0, ?1, 1, NULL, 0,
 const insertCur = db.prepare("INSERT INTO cur VALUES (?3, 1, ?1, 0, ?1, NULL, ?1, 0, ?2)");
 const value = randomBytes(256);
 let seq = 0;
-const write = db.transaction((keys: readonly Uint8Array[]) => {
+function write(keys: readonly Uint8Array[]): void {
+  db.exec("BEGIN");
   for (const key of keys) {
     insertLog.run(++seq, crc32(value) | 0, key, value);
     insertCur.run(seq, crc32(key) | 0, key);
   }
-});
+  db.exec("COMMIT");
+}
 measure("bulk load: insert 600,000 random keys on one member", () => {
   for (const keys of memtables) write(keys);
 });
 
-const rows = (sql: string) => db.prepare<{ key: Uint8Array }, []>(sql).iterate();
+const rows = (sql: string) => db.prepare<{ key: Uint8Array }>(sql).iterate();
 measure("keys-only list: fetch and checksum 60,000 rows", () => {
   for (const { key } of rows("SELECT * FROM cur LIMIT 60000")) crc32(key);
 });
