@@ -44,10 +44,10 @@ export function hup(raft: Raft, kind: CampaignKind): void {
 
 /**
  * Whether a pre-vote before the election timeout is harmless: it then succeeds only if a majority has lost the leader. In a pair, the
- * leader has a few ticks to undo it before the witness is asked.
+ * witness would grant it to one follower alone.
  */
-const mayCampaignEarly = ({ config, promotable }: Raft): boolean =>
-  config.preVote && config.checkQuorum && promotable;
+const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
+  config.preVote && config.checkQuorum && promotable && tracker.witness === undefined;
 
 /** Acts as if the election timeout had passed. The leader's next message undoes that. */
 export function suspectLeader(raft: Raft): void {
@@ -62,8 +62,6 @@ export function orderPreCandidates(raft: Raft, { from, term, logTerm, index }: M
   const hasTimedOut =
     role === "preCandidate" || (role === "follower" && raft.electionElapsed >= config.electionTicks);
   if (!hasTimedOut || term !== raft.term + 1 || !mayCampaignEarly(raft)) return;
-  // In a pair, only a pre-candidate goes on to ask the witness.
-  if (raft.tracker.witness !== undefined) return;
   const lead = log.lastTerm - logTerm || log.last - index;
   if (lead > 0) hup(raft, "preElection");
   else if (role === "preCandidate" && (lead < 0 || from < raft.id) && raft.yieldedTerm < term) {

@@ -51,18 +51,15 @@ describe("a pair with a witness", () => {
     });
   }
 
-  it("does not wait for a timeout when the leader's port refuses connections, unless the leader still sends", async () => {
-    const { pair, cluster, leader, follower } = await started();
+  it("keeps a leader that is briefly silent while its port refuses connections", async () => {
+    const { cluster, leader, follower } = await started();
     const { term } = leader.node!;
-    for (let round = 0; round < 20; round++) {
-      logOf(follower).reportDown(leader.id!);
-      await cluster.run(430);
-    }
-    assert.deepEqual([cluster.leader, follower.node!.term], [leader, term]);
-    leader.crash("power");
-    logOf(follower).reportDown(follower.node!.leader);
-    const pauseMs = await pair.pauseMs(follower);
-    assert.ok(pauseMs < 600, `${pauseMs} ms`);
+    leader.clock!.freeze();
+    logOf(follower).reportDown(leader.id!);
+    await cluster.run(600);
+    leader.clock!.thaw();
+    await cluster.run(3_000);
+    assert.deepEqual([cluster.leader?.id, follower.node!.term], [leader.id, term]);
   });
 
   it("lets either member start alone after both have stopped together", async () => {
