@@ -313,9 +313,10 @@ export class Witness implements WitnessControl {
     };
     if (node.term > record.term || this.#adoptedTerm === record.term) return false;
     this.#adoptedTerm = record.term;
-    loop.withNode((raft) =>
-      raft.step(createMessage(append, parseMemberId(record.holder), record.term as Term)),
-    );
+    const message = createMessage(append, parseMemberId(record.holder), record.term as Term);
+    // The peer has led from a rolled-back disk.
+    if (node.contradicts(message)) return false;
+    loop.withNode((raft) => raft.step(message));
     return node.lastIndex !== lastIndex || node.lastTerm !== lastTerm;
   }
 
@@ -456,10 +457,22 @@ export class Witness implements WitnessControl {
       "the cluster cannot rely on its witness",
       problem ?? (node.isSolo && this.#record ? this.#logProblem : undefined),
     );
-    const isInOrder = problem === undefined && this.#obstacle === undefined;
+    const isInOrder = problem === undefined && this.#obstacle === undefined && !this.#mustNoteTerm;
     this.#checkAtMs = clock.monotonicMs() + (isInOrder ? probeIntervalMs : this.#retryMs);
     const maxMs = this.#mustRecreate && !node.isSolo ? voteDelayMaxMs : retryMaxMs;
     this.#retryMs = isInOrder ? retryMinMs : Math.min(2 * this.#retryMs, maxMs);
+  }
+
+  /** Rule 10. */
+  get #mustNoteTerm(): boolean {
+    const [record, { role, isSolo, term, commitTerm }] = [this.#record, this.#options.node];
+    return (
+      role === "leader" &&
+      !isSolo &&
+      commitTerm === term &&
+      record !== undefined &&
+      record.pairedTerm !== term
+    );
   }
 
   /** On the leader: makes the next change that the configuration or the record needs. */
@@ -490,9 +503,7 @@ export class Witness implements WitnessControl {
     const record = this.#record;
     if (node.isSolo) return;
     if (record?.store !== undefined && record.term < term) {
-      // Rule 10.
-      if (node.commitTerm === term && record.pairedTerm !== term && !this.#isVoting)
-        await register.write({ ...record, pairedTerm: term });
+      if (this.#mustNoteTerm && !this.#isVoting) await register.write({ ...record, pairedTerm: term });
       return;
     }
     await this.#confirmWith(peer!, record?.id);
