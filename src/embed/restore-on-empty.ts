@@ -151,7 +151,7 @@ export class MemberRestorer implements Restorer {
     await checkReplaceable(await takeInventory(this.#dirs), this.#dirs);
     if (backupOnEmptyOf(this.#host.config) === "restore") return true;
     throw new Error(
-      "the data directory is empty and the target has a backup: --backup-on-empty=restore restores it",
+      "the data directory is empty and the target has a backup: to restore it, set backup-on-empty to restore",
     );
   }
 

@@ -344,7 +344,7 @@ const others: Readonly<Record<string, Row>> = {
     async run(site) {
       await site.loseDisks();
       await site.start();
-      await site.waits(/--backup-on-empty=restore restores it/);
+      await site.waits(/to restore it, set backup-on-empty to restore/);
       await site.runLoggedCommand();
       await site.serves("one");
       await site.write("two");
@@ -381,7 +381,7 @@ const others: Readonly<Record<string, Row>> = {
     async run(site) {
       await site.loseDisks();
       await site.start();
-      await site.waits(/--backup-on-empty=restore restores it/);
+      await site.waits(/to restore it, set backup-on-empty to restore/);
       await site.runLoggedCommand();
       await site.serves("one");
     },
