@@ -6,7 +6,14 @@
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
-import { type ClusterId, isWitnessId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
+import {
+  type ClusterId,
+  isWitnessId,
+  type MemberId,
+  noMember,
+  type RaftIndex,
+  type Term,
+} from "../../lib/ids.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { finish } from "../../lib/steps.ts";
 import type { RaftConfig } from "../../raft/config.ts";
@@ -39,6 +46,7 @@ import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
 import { replayAll } from "./replay.ts";
+import { ownClaim } from "./witness/claims.ts";
 import { retireRecord } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
@@ -176,15 +184,19 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
   const { cluster, confState } = state;
   const { forceNewCluster: isForced } = options;
   const { position } = options.stores.current;
-  const markRecovering = async () => {
-    if (contents.hardState === undefined)
+  const markRecovering = async (known?: Pick<HardState, "term" | "vote">) => {
+    if (loaded.contents.hardState === undefined)
       throw new LostDataError("the disk was rolled back to before its first write");
-    const hardState: HardState = { ...contents.hardState, isRecovering: true };
+    const hardState: HardState = { ...loaded.contents.hardState, ...known, isRecovering: true };
     loaded.contents = { ...contents, hardState };
     await save(wal, { entries: [], hardState, mustSync: true });
   };
   const local = { ...localStateOf(cluster, contents, position), markRecovering };
   await options.validate?.(local, isForced);
+  const claim = ownClaim(options.claimFile?.initial, cluster);
+  // The term was durable before the claim. In an earlier term, the peer would take the claim for a split brain.
+  if (claim && !isForced && claim.term > (contents.hardState?.term ?? 0))
+    await markRecovering({ term: claim.term as Term, vote: cluster.localId });
   if (options.settings.auto && !isForced) checkNotRemoved(cluster);
   const { voters } = membersAfter(confState, contents.entries);
   if (loaded.isFirst || !(isForced || (voters.size === 1 && voters.has(cluster.localId)))) return undefined;

@@ -1,6 +1,7 @@
 /** One member of a pair starts from an old image of its disk. The witness is correct. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { openClaimFile } from "../../../src/embed/witness/witness.ts";
 import { bytesOf } from "../clients/workload.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { logOf, solo, started, witnessOf } from "./pair.ts";
@@ -101,6 +102,49 @@ describe("an old disk image in a pair", () => {
       });
     }
   }
+
+  it("pairs again if only the claim has survived from several solo terms", async () => {
+    const { pair, cluster, client, leader, follower } = await started();
+    await cluster.run(200);
+    leader.keepImage();
+    follower.crash("kill");
+    for (let round = 0; round < 3; round++) {
+      leader.crash("kill");
+      leader.start();
+      await cluster.run(13_000);
+    }
+    leader.crash("kill");
+    const { initial: claim } = await openClaimFile(leader.disk, "log");
+    leader.rollBack();
+    await (await openClaimFile(leader.disk, "log")).save(claim!);
+    for (const member of cluster.members) member.start();
+    await pair.redundant();
+    for (const member of cluster.members) await client.put(member, "a", "2");
+    pair.assertLogged(/lost the end of its WAL after it led alone/);
+  });
+
+  it("fails over after both disks were rolled back by several terms", async () => {
+    const { pair, cluster, client, leader, follower } = await started();
+    for (const member of cluster.members) member.keepImage();
+    for (const next of [follower, leader, follower, leader, follower, leader]) {
+      await client.wait(logOf(cluster.leader!).transferLeadership(next.id!));
+      await cluster.run(1_000);
+    }
+    for (const member of cluster.members) {
+      member.crash("kill");
+      member.rollBack();
+    }
+    for (const member of cluster.members) member.start();
+    await cluster.until("a leader", () => cluster.leader !== undefined);
+    // The follower reads the record before the leader has corrected it.
+    cluster.witness!.cutOff.add(cluster.leader!);
+    await cluster.run(2_000);
+    cluster.witness!.cutOff.clear();
+    await cluster.run(60_000);
+    const survivor = cluster.leader === leader ? follower : leader;
+    cluster.leader!.crash("kill");
+    assert.ok((await pair.pauseMs(survivor)) < 5_000);
+  });
 
   for (const isRestarted of [false, true]) {
     it(`raises the alarm at a conflicting ${isRestarted ? "append" : "vote request"} if the witness has missed elections`, async () => {

@@ -36,6 +36,12 @@ export interface ClaimsOptions extends RaftEnvironment {
 export const precedes = ({ term, endIndex }: Claim, base: LogPosition): boolean =>
   base.term > term || (base.term === term && endIndex !== undefined && base.index >= endIndex);
 
+/** Returns `claim` unless the member or its witness has been replaced since. */
+export const ownClaim = (claim: Claim | undefined, { witnessId, localId }: Cluster): Claim | undefined =>
+  witnessId !== undefined && claim?.id === formatId(witnessId) && claim.holder === formatId(localId)
+    ? claim
+    : undefined;
+
 const startsMax = 16;
 
 /** Whether the log of the claim's holder provably lacks the entry at a position. */
@@ -69,10 +75,7 @@ export class Claims {
   get own(): Claim | undefined {
     const { cluster, node } = this.#options;
     const claim = this.#latest;
-    if (claim === undefined || node.commitTerm > claim.term || cluster.witnessId === undefined)
-      return undefined;
-    const isOwn = claim.id === formatId(cluster.witnessId) && claim.holder === formatId(cluster.localId);
-    return isOwn ? claim : undefined;
+    return claim && node.commitTerm <= claim.term ? ownClaim(claim, cluster) : undefined;
   }
 
   get hasYielded(): boolean {

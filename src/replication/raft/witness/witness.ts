@@ -457,7 +457,10 @@ export class Witness implements WitnessControl {
       "the cluster cannot rely on its witness",
       problem ?? (node.isSolo && this.#record ? this.#logProblem : undefined),
     );
-    const isInOrder = problem === undefined && this.#obstacle === undefined && !this.#mustNoteTerm;
+    // After a rollback of both disks, the leader lowers the note.
+    const awaitsNote =
+      this.#mustNoteTerm || (node.leader !== noMember && (this.#record?.pairedTerm ?? 0) > node.term);
+    const isInOrder = problem === undefined && this.#obstacle === undefined && !awaitsNote;
     this.#checkAtMs = clock.monotonicMs() + (isInOrder ? probeIntervalMs : this.#retryMs);
     const maxMs = this.#mustRecreate && !node.isSolo ? voteDelayMaxMs : retryMaxMs;
     this.#retryMs = isInOrder ? retryMinMs : Math.min(2 * this.#retryMs, maxMs);
