@@ -172,10 +172,11 @@ export class Proposals {
     }
   }
 
-  /** Call after applying an entry of `term`. Returns new entries for the proposals that can never be committed, oldest first. */
+  /** Call after applying an entry of `term`. Returns new entries for the awaited proposals that can never be committed, oldest first. */
   lostBefore(term: Term): Entry[] {
     return [...this.#pending.values()]
       .filter(({ fenced, isApplied, sentTerm }) => fenced && !isApplied && sentTerm < term)
+      .filter(({ request }) => request?.waiter?.cancelled !== true)
       .map(({ fenced }) => ({ ...fenced! }));
   }
 

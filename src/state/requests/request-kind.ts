@@ -134,7 +134,7 @@ export interface ProposedRequest<Request = unknown, Result = unknown> {
   readonly caller?: Caller | undefined;
   /** The originating call, for the audit log; undefined for requests that the member initiates. */
   readonly origin?: RequestOrigin | undefined;
-  /** The call that waits for the result. Set for requests whose result can be expensive to build. */
+  /** The call that waits for the result. Once it is cancelled, no result is built, and a lost proposal is not repeated. */
   readonly waiter?: { readonly cancelled: boolean } | undefined;
 }
 

@@ -64,6 +64,15 @@ describe("a write through a follower", () => {
     assert.equal(await client.get(follower, "a"), "second");
   });
 
+  it("is not repeated after its client has given up", async () => {
+    const { cluster, client, leader, followers, versionOf } = await started();
+    leader.crash("kill");
+    client.network.timeoutMs = 300;
+    await assert.rejects(client.put(followers[0], "a", "1"));
+    await cluster.run(5_000);
+    assert.equal(await versionOf("a"), undefined);
+  });
+
   it("fails if the leader has not offered the fence, as etcd does not", async () => {
     class WithoutOffer extends RawNode {
       override step(message: Message): void {

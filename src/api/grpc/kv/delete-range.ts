@@ -20,9 +20,14 @@ function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeDeleteRangeRequest(message);
     checkDeleteRange(request);
-    proposeFor(server, call, { kind: deleteRange, request, bytes: message }, (error, response) => {
-      if (error) call.fail(error);
-      else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));
-    });
+    proposeFor(
+      server,
+      call,
+      { kind: deleteRange, request, bytes: message, waiter: call },
+      (error, response) => {
+        if (error) call.fail(error);
+        else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));
+      },
+    );
   });
 }
