@@ -11,6 +11,7 @@ import { TcpProxy } from "./tcp-proxy.ts";
 /** Linux's table of TCP connections, which shows each one's active timer. */
 const tcpTable = "/proc/net/tcp";
 const keepAliveTimer = "02";
+const established = "01";
 
 const cleanUp: (() => void)[] = [];
 after(() => {
@@ -144,8 +145,10 @@ describe("TcpProxy", () => {
     const socket = connect({ port: proxy.port, host: "127.0.0.1" });
     await new Promise((resolve) => socket.once("data", resolve));
     const port = (number: number) => `0100007F:${number.toString(16).toUpperCase().padStart(4, "0")}`;
-    const isProxySocket = ([, local, remote]: string[]) =>
-      (local === port(proxy.port) && remote === port(socket.localPort!)) || remote === port(one.port);
+    // An earlier connection to the same ephemeral port can stay in TIME_WAIT for a minute.
+    const isProxySocket = ([, local, remote, state]: string[]) =>
+      state === established &&
+      ((local === port(proxy.port) && remote === port(socket.localPort!)) || remote === port(one.port));
     const timers = () => {
       const rows = readFileSync(tcpTable, "utf8").split("\n");
       const proxyRows = rows.map((row) => row.trim().split(/\s+/)).filter(isProxySocket);
