@@ -55,6 +55,9 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
       "Python writes and reads the key": /^b'hello from Python'$/m,
       "three members respond": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
+      "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
+      "a user is limited to the granted permissions":
+        /^Error: etcdserver: permission denied\ndenied, as expected$/m,
     },
   },
   {
