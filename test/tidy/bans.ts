@@ -126,10 +126,15 @@ export const bans: readonly Ban[] = [
     in: "code and strings",
   },
   {
-    pattern:
-      /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:(?:only|todo): |skip:(?![^,}]*&&\s+"[^"]))/,
-    reason: 'tests must not be focused, and are skipped only with { skip: condition && "reason" }',
-    where: (source) => testFile(source) && source.path !== "test/tidy/checkers.test.ts",
+    pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|todo): /,
+    reason: "tests must not be focused or disabled",
+    where: testFile,
+    in: "code",
+  },
+  {
+    pattern: /[{,]\s*skip:(?![^,}]*&&\s+"[^"])/,
+    reason: 'tests are skipped only with { skip: condition && "reason" }',
+    where: testFile,
     in: "code and strings",
   },
   {
