@@ -232,7 +232,7 @@ interface Applying {
 }
 
 function isAwaited({ proposal }: Applying): boolean {
-  return proposal !== undefined && proposal.request?.waiter?.cancelled !== true;
+  return proposal?.isAwaited === true;
 }
 
 /** Used for an entry that has data but no request. Field number 0 matches no request type. */

@@ -39,6 +39,11 @@ export class Proposal {
     this.startMs = startMs;
     this.done = done;
   }
+
+  /** False once the call that waited for the result has been cancelled. */
+  get isAwaited(): boolean {
+    return this.request?.waiter?.cancelled !== true;
+  }
 }
 
 /** Membership changes are passed to Raft immediately and do not record a term. */
@@ -175,8 +180,9 @@ export class Proposals {
   /** Call after applying an entry of `term`. Returns new entries for the awaited proposals that can never be committed, oldest first. */
   lostBefore(term: Term): Entry[] {
     return [...this.#pending.values()]
-      .filter(({ fenced, isApplied, sentTerm }) => fenced && !isApplied && sentTerm < term)
-      .filter(({ request }) => request?.waiter?.cancelled !== true)
+      .filter(
+        ({ fenced, isApplied, isAwaited, sentTerm }) => fenced && !isApplied && isAwaited && sentTerm < term,
+      )
       .map(({ fenced }) => ({ ...fenced! }));
   }
 
