@@ -185,9 +185,9 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
   const { forceNewCluster: isForced } = options;
   const { position } = options.stores.current;
   const markRecovering = async (known?: Pick<HardState, "term" | "vote">) => {
-    if (loaded.contents.hardState === undefined)
+    if (contents.hardState === undefined)
       throw new LostDataError("the disk was rolled back to before its first write");
-    const hardState: HardState = { ...loaded.contents.hardState, ...known, isRecovering: true };
+    const hardState: HardState = { ...contents.hardState, ...known, isRecovering: true };
     loaded.contents = { ...contents, hardState };
     await save(wal, { entries: [], hardState, mustSync: true });
   };

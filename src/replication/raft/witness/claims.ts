@@ -147,21 +147,23 @@ export class Claims {
 
   /** Whether Raft may see an incoming message. */
   admits(message: Message): boolean {
-    const { type, from, term } = message;
-    const { cluster, node } = this.#options;
-    if (cluster.witnessId !== undefined && !cluster.isLearner) {
-      if (this.hasYielded) return false;
-      if (carriesClaim(type)) {
-        if (!this.#admitsClaim(message)) return false;
-      } else if (isFromLeader(type)) {
-        if (term !== this.#verifiedTerm) return false;
-        if (node.contradicts(message)) this.#diverge(from);
-      }
-      if (this.#isRival(from)) return false;
-    }
+    const { type, term } = message;
+    const { cluster } = this.#options;
+    if (cluster.witnessId !== undefined && !cluster.isLearner && !this.#admitsInPair(message)) return false;
     if (type === MessageType.vote || type === MessageType.voteResp) this.#isLastLeader = false;
     if (type === MessageType.heartbeat || type === MessageType.vote) this.#verifiedTerm = term;
     return true;
+  }
+
+  #admitsInPair(message: Message): boolean {
+    const { type, from, term } = message;
+    if (this.hasYielded) return false;
+    if (carriesClaim(type)) return this.#admitsClaim(message) && !this.#isRival(from);
+    if (isFromLeader(type)) {
+      if (term !== this.#verifiedTerm) return false;
+      if (this.#options.node.contradicts(message)) this.#diverge(from);
+    }
+    return !this.#isRival(from);
   }
 
   #admitsClaim({ from, entries, logTerm }: Message): boolean {
