@@ -152,11 +152,8 @@ export class Http1Response implements ResponseSink {
     this.isHeadSent = true;
     const connection = this.#connection;
     // The inner parts of a message need no framing, and other responses may share them.
-    if (totalBytes === length && this.#chunkBytesLeft > 0) {
-      connection.send(parts[0]!);
-      return;
-    }
-    if (length > copiedBytesMax) {
+    const isInnerPart = totalBytes === length && this.#chunkBytesLeft > 0;
+    if (isInnerPart || length > copiedBytesMax) {
       for (const part of [Buffer.from(before, "latin1"), ...parts, Buffer.from(suffix, "latin1")]) {
         if (part.length > 0) connection.send(part);
       }
