@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { crc32 } from "node:zlib";
+import { crc32 } from "../src/lib/runtime/crc32.ts";
 import { sqliteDriver } from "../src/lib/runtime/sqlite-driver.ts";
 import { schema } from "../src/storage/backend/sqlite/schema.ts";
 
