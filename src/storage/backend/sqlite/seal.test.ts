@@ -1,6 +1,15 @@
 /** Database files that were copied at different times are rejected; consistent copies are not. */
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
@@ -142,6 +151,9 @@ it("reuses the -wal file, and rejects its old frames if the new header is lost",
     // The reply follows the checkpoint after the write.
     await backend.sync();
   };
+  await write(0, 1);
+  // File times are coarse, so the next checkpoint might not change a recent one.
+  utimesSync(file, 1, 1);
   await write(0, 1);
   const oldFrames = readFileSync(`${file}-wal`);
   await write(100, 300);
