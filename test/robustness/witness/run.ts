@@ -74,6 +74,7 @@ async function wrongCredentials({ start, hub }: Context): Promise<void> {
 async function stopTogether({ start, hub }: Context): Promise<void> {
   const pair = await start();
   const members = await pair.roles();
+  await until("the term is recorded", async () => (await hub.read(pair.witness.key)).includes("pairedTerm"));
   const record = await hub.read(pair.witness.key);
   const socket = connect(members[0].clientPort, "127.0.0.1").on("error", () => {});
   socket.write("POST /v3/kv/put HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2\r\n\r\n{");
