@@ -49,6 +49,16 @@ export function hup(raft: Raft, kind: CampaignKind): void {
 const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
   config.preVote && config.checkQuorum && promotable && tracker.witness === undefined;
 
+/**
+ * The ticks after which a member campaigns. `orderPreCandidates` separates the followers of a silent leader, so they need only half of the
+ * random delay. A repeated attempt has all of it, because the order has not helped.
+ */
+export function campaignTicks(raft: Raft): number {
+  const ticks = raft.randomizedElectionTicks;
+  const isOrdered = raft.leader !== noMember && mayCampaignEarly(raft);
+  return isOrdered ? Math.floor((raft.config.electionTicks + ticks) / 2) : ticks;
+}
+
 /** Acts as if the election timeout had passed. The leader's next message undoes that. */
 export function suspectLeader(raft: Raft): void {
   if (raft.role !== "follower" || !mayCampaignEarly(raft)) return;

@@ -92,6 +92,24 @@ describe("5.2 leader election", () => {
     );
   });
 
+  it("with pre-votes, only the first attempt after a leader falls silent has half of the random delay", () => {
+    for (let random = 0; random < 10; random++) {
+      const config = { preVote: true, checkQuorum: true, randomBelow: () => random };
+      const cluster = new Cluster({ size: 3, config });
+      cluster.elect(1);
+      const ticksUntilAttempt = () => {
+        let ticks = 1;
+        for (cluster.node(2).tick(); cluster.core(2).electionElapsed > 0; ticks++) cluster.node(2).tick();
+        assert.equal(cluster.node(2).role, "preCandidate");
+        return ticks;
+      };
+      assert.deepEqual(
+        [ticksUntilAttempt(), ticksUntilAttempt()],
+        [10 + Math.floor(random / 2), 10 + random],
+      );
+    }
+  });
+
   it("heartbeats keep followers from starting elections", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.elect(1);

@@ -1,6 +1,6 @@
 /** Election and heartbeat timers. */
 import { noMember } from "../lib/ids.ts";
-import { hup } from "./election.ts";
+import { campaignTicks, hup } from "./election.ts";
 import { broadcastHeartbeat } from "./leader/replicate.ts";
 import { bestSuccessor, sendTimeoutNow } from "./leader/transfer.ts";
 import type { Raft } from "./raft.ts";
@@ -23,7 +23,7 @@ export function tick(raft: Raft): void {
 /** Starts an election once the election timeout passes without leader contact (Raft paper, 5.2). */
 function tickElection(raft: Raft): void {
   raft.electionElapsed++;
-  if (!raft.promotable || raft.electionElapsed < raft.randomizedElectionTicks) return;
+  if (!raft.promotable || raft.electionElapsed < campaignTicks(raft)) return;
   raft.electionElapsed = 0;
   hup(raft, raft.config.preVote ? "preElection" : "election");
 }
