@@ -85,6 +85,27 @@ const numbered = (salt: string, first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, i) => `${salt}${first + i}`);
 
 describe("BackupWriter", () => {
+  it("reports a new leader's search for the backup only if it takes long", async () => {
+    const target = new FaultyTarget();
+    const member = await TestMember.start(target);
+    const problems = () => member.problems!.list().map(({ text }) => text);
+    const unconfirmed = ["the backup has no confirmed recovery point yet"];
+    await member.write(3);
+    await member.startWriter();
+    assert.deepEqual(problems(), unconfirmed);
+    await member.advanceMinute();
+    member.isLeaderReady = false;
+    await member.advance(1000);
+    target.scan = async function* () {
+      yield await new Promise<never>(() => {});
+    };
+    member.isLeaderReady = true;
+    await member.advance(2000);
+    assert.deepEqual(problems(), []);
+    await member.advanceMinute();
+    assert.deepEqual(problems(), unconfirmed);
+  });
+
   it("starts with a snapshot and uploads later writes within the backup delay", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);

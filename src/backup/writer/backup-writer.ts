@@ -34,6 +34,8 @@ const pollIntervalMsMin = 100;
 const stopTimeoutMs = 1000;
 /** A backup that is this much older than `--backup-delay` allows is a problem. */
 const lateAfterMs = 300_000;
+/** How long a new leader may look for the end of an existing backup before that is a problem. */
+const takeoverMsMax = 30_000;
 /** A follower concludes that its leader makes no backup after this many requests, at most this far apart. */
 const [emptyPollsMax, emptyPollMs] = [3, 10_000];
 
@@ -55,6 +57,8 @@ export class BackupWriter {
   #timeline: TimelineWriter | undefined;
   /** The label of the latest restorable point before the current timeline; 0 if none is known. */
   #earlierMs = 0;
+  /** When this member last was not the leader, on the monotonic clock. */
+  #followedAtMs: number;
   #isStopping = false;
 
   private constructor(deps: BackupDependencies, points: RecoveryPointIndex, checkpoint: Checkpoint) {
@@ -62,6 +66,7 @@ export class BackupWriter {
     this.#deps = deps;
     this.#points = points;
     this.#checkpoint = checkpoint;
+    this.#followedAtMs = clock.monotonicMs();
     this.#failures = new Failures(clock, logger, metrics.failures);
     this.#housekeeper = new Housekeeper(deps);
     this.#permit = new PermitKeeper(deps);
@@ -124,8 +129,14 @@ export class BackupWriter {
           ]
         : [];
     }
+    const isTakingOver =
+      this.#timeline === undefined &&
+      this.#checkpoint.written !== undefined &&
+      clock.monotonicMs() - this.#followedAtMs < takeoverMsMax;
     const isLate =
-      clock.wallMs() - progress.latestMs > settings.delayMs + lateAfterMs && !this.#housekeeper.hasProblem;
+      !isTakingOver &&
+      clock.wallMs() - progress.latestMs > settings.delayMs + lateAfterMs &&
+      !this.#housekeeper.hasProblem;
     const lack =
       progress.latestMs === 0
         ? "has no confirmed recovery point yet"
@@ -203,6 +214,7 @@ export class BackupWriter {
       this.#timeline?.stop();
       this.#timeline = undefined;
       this.#earlierMs = 0;
+      this.#followedAtMs = this.#deps.clock.monotonicMs();
       // A follower that becomes the leader may have to resume from any point.
       log.retain(0 as RaftIndex);
       void this.#followLeader();

@@ -7,6 +7,7 @@ import { BackedUpLog } from "../../../../test/framework/backed-up-log.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
+import { Problems } from "../../../lib/problems.ts";
 import { finish } from "../../../lib/steps.ts";
 import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
@@ -34,6 +35,7 @@ export class TestMember {
   readonly log = new BackedUpLog();
   readonly clock: FakeClock;
   readonly logger = recordingLogger();
+  problems: Problems | undefined;
   readonly metrics = new Metrics();
   /** The host name. */
   host = "here";
@@ -79,6 +81,7 @@ export class TestMember {
 
   /** Starts a new writer, as after a start or restart of the server. */
   async startWriter(changes: Partial<BackupSettings> = {}): Promise<void> {
+    this.problems = new Problems(this.clock);
     this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
       target: new EncryptedTarget(this.target, this.keys, true),
@@ -108,7 +111,7 @@ export class TestMember {
       peerCheckpoints: async () => this.peers.map(({ writer }) => writer.checkpointText),
       member: { clusterId: "c1", memberId: this.memberId, memberName: "one", host: this.host },
       clock: this.clock,
-      logger: this.logger,
+      logger: { ...this.logger, problems: this.problems },
       metrics: createBackupMetrics(this.metrics),
       random: () => this.#timelines++ + this.#salt.charCodeAt(0) * 1000 + (Number(this.memberId) - 1) * 100,
     });
