@@ -10,9 +10,11 @@ import { errors } from "../../codec/errors/table.ts";
 import type { AuditLog } from "../../server/audit/audit-log.ts";
 import type { Authentication } from "../../server/auth/authentication.ts";
 import type { PasswordJobContext, TokenStream } from "../../server/auth/token-provider.ts";
+import { checkAlarms } from "../../state/apply/applier.ts";
 import type { Caller } from "../../state/auth/caller.ts";
 import { checkRange, checkUser, isAdmin } from "../../state/auth/permission.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
 import type { Authenticator } from "../../transport/admission/account.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
@@ -190,6 +192,7 @@ export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined):
 }
 
 interface Proposer extends AuthSource {
+  readonly machine: Pick<StateMachine, "alarms">;
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
@@ -217,12 +220,15 @@ export function proposeFor<Request, Result>(
     );
   const { state } = server.auth;
   const proposeIfReadable = (caller: Caller | undefined, failed: Failed) => {
+    // etcd rejects such a caller only at apply time, where an alarm takes precedence.
+    if (caller === undefined) checkAlarms(server.machine.alarms, request);
     checkUser(state, caller);
     const keys = isAdmin(state, caller) ? [] : (request.kind.keysRead?.(request.request) ?? []);
     if (keys.length === 0) return propose(caller, failed);
     // This member may lag. If the roles change after the check, apply rejects the caller's auth revision.
     server.linearizable(() => {
       try {
+        checkAlarms(server.machine.alarms, request);
         for (const key of keys) checkRange(state, caller, key, oneKey);
       } catch (error) {
         return failed(statusOf(error));

@@ -40,7 +40,7 @@ export interface ClusterSource {
 export interface RpcServer extends ClusterSource {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
-  readonly machine: Pick<StateMachine, "storage" | "defragment">;
+  readonly machine: Pick<StateMachine, "storage" | "defragment" | "alarms">;
   /** Records the latency of reads that bypass Raft. */
   readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
   readonly slowTraces: Pick<SlowTraces, "compaction">;

@@ -12,12 +12,23 @@ import type { V2Request } from "../../codec/v2-request.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { Caller } from "../auth/caller.ts";
+import type { Alarms } from "../requests/alarm/alarms.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import { fromV2 } from "../requests/from-v2.ts";
 import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { Proposal } from "./proposal.ts";
+
+/**
+ * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
+ * during a NOSPACE alarm.
+ */
+export function checkAlarms(alarms: Alarms, { kind, request }: ProposedRequest): void {
+  if (!kind.touchesData) return;
+  if (alarms.has(AlarmType.CORRUPT)) throw errors.corrupt();
+  if (alarms.has(AlarmType.NOSPACE) && kind.addedBytes(request) > 0) throw errors.noSpace();
+}
 
 export class Applier {
   readonly #context: ApplyContext;
@@ -133,24 +144,13 @@ export class Applier {
     const { kind, request, caller } = proposed;
     let permissionCheck: Steps<void> | undefined;
     const outcome = this.#attempt(entry, () => {
-      this.#checkAlarms(proposed);
+      checkAlarms(context.alarms, proposed);
       if (context.auth.state.enabled) permissionCheck = kind.authorize(context, request, caller);
       return permissionCheck ? undecided : kind.apply(context, request, entry, isAwaited(applying));
     });
     return permissionCheck
       ? this.#applyIfAllowed(permissionCheck, applying)
       : this.#finishOrContinue(outcome, applying);
-  }
-
-  /**
-   * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
-   * during a NOSPACE alarm.
-   */
-  #checkAlarms({ kind, request }: ProposedRequest): void {
-    const { alarms } = this.#context;
-    if (!kind.touchesData) return;
-    if (alarms.has(AlarmType.CORRUPT)) throw errors.corrupt();
-    if (alarms.has(AlarmType.NOSPACE) && kind.addedBytes(request) > 0) throw errors.noSpace();
   }
 
   /** Completes a long-running permission check before the request has any effect. */

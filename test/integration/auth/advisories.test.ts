@@ -89,6 +89,19 @@ describe("authorization advisories", () => {
     assert.equal(server.server.store.compactRevision, -1);
   });
 
+  it("as in etcd, an alarm is reported before missing credentials or permissions", async () => {
+    const alarm = (action: AlarmRequest_AlarmAction) =>
+      server.call(Maintenance.method.alarm, { action, alarm: 1, memberID: 1n }, root);
+    const touch = (as?: string) =>
+      server.call(KV.method.put, { key: bytes("secret"), ignoreValue: true }, as);
+    await alarm(1);
+    await assertRejected(touch(), errors.noSpace);
+    await assertRejected(touch(eve), errors.noSpace);
+    await alarm(2);
+    await assertRejected(touch(), errors.userEmpty);
+    await assertRejected(touch(eve), errors.permissionDenied);
+  });
+
   it("CVE-2026-33343: a nested transaction requires the same permissions", async () => {
     const secretRead = opOf({
       request: {
