@@ -42,7 +42,6 @@ const tooLarge = /transaction response would exceed/;
 const kv: Case[] = [
   { name: "KV/Range of large values", ...large },
   { name: "KV/Range of small values", ...small },
-  { name: "KV/Range of long keys", request: () => under("long/"), bytesMin: 8 * fieldBytes },
   {
     name: "KV/Range sorted by value",
     ...large,
@@ -296,21 +295,10 @@ const nearMatch = bytes(`${long("", fieldBytes / 4)}!${long("", fieldBytes / 4)}
 const revisions = (count: number) => ({ revisions: times(count, (i) => BigInt(i + 2)) });
 
 const explore: Case[] = [
-  { name: "Explore/FindKeys among long keys", request: () => ({ ...under("long/"), part: nearMatch }) },
-  {
-    name: "Explore/FindKeys that finds long keys",
-    request: () => ({ ...under("long/"), part: bytes("A") }),
-    bytesMin: fieldBytes,
-  },
   {
     name: "Explore/FindKeys among small keys",
     request: () => ({ ...under("small/"), part: bytes("99") }),
     bytesMin: 10_000,
-  },
-  {
-    name: "Explore/ListLevel of long keys",
-    request: () => ({ ...under("long/"), separator: nearMatch }),
-    bytesMin: fieldBytes,
   },
   {
     name: "Explore/ListLevel of small keys",
@@ -339,10 +327,31 @@ const explore: Case[] = [
   { name: "Explore/RemoveWitness", error: /no witness/ },
 ];
 
-/** These run last, because the watches above need the history. */
+/** These run after the watches, which need the history. */
 const compaction: Case[] = [
   { name: "KV/Compact", request: async (f) => ({ revision: await f.put("txn", ""), physical: true }) },
   { name: "Maintenance/Defragment", bytesMin: 0 },
+];
+
+const amongLongKeys = (fields: object) => async (f: Fixture) => {
+  await f.ensureLongKeys();
+  return { ...under("long/"), ...fields };
+};
+
+/** Once these keys exist, the bulk writes that prepare other cases time out: see "Long keys" in docs/operations/sizing.md. */
+const longKeys: Case[] = [
+  { name: "KV/Range of long keys", request: amongLongKeys({}), bytesMin: 8 * fieldBytes },
+  { name: "Explore/FindKeys among long keys", request: amongLongKeys({ part: nearMatch }) },
+  {
+    name: "Explore/FindKeys that finds long keys",
+    request: amongLongKeys({ part: bytes("A") }),
+    bytesMin: fieldBytes,
+  },
+  {
+    name: "Explore/ListLevel of long keys",
+    request: amongLongKeys({ separator: nearMatch }),
+    bytesMin: fieldBytes,
+  },
 ];
 
 export const cases: readonly Case[] = [
@@ -353,4 +362,5 @@ export const cases: readonly Case[] = [
   ...concurrency,
   ...explore,
   ...compaction,
+  ...longKeys,
 ];

@@ -35,6 +35,7 @@ export const times = <T>(count: number, make: (index: number) => T): T[] =>
 
 export class Fixture {
   token = "";
+  #longKeys = 0;
   readonly #client: GrpcClient;
 
   constructor(url: string) {
@@ -52,7 +53,6 @@ export class Fixture {
   async populate(): Promise<void> {
     await this.#repeat(leases, (i) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n }));
     for (let i = 0; i < largeValues; i++) await this.put(`large/${i}`, long(""));
-    for (let i = 0; i < 8; i++) await this.put(long(`long/${i}`), "");
     await this.putSmallKeys("small/", smallKeys, sharedLease);
     await this.call("Auth/UserAdd", { name: "root", password: "root" });
     await this.call("Auth/UserGrantRole", { user: "root", role: "root" });
@@ -63,6 +63,10 @@ export class Fixture {
     });
     await this.call("Auth/AuthEnable");
     await this.logIn();
+  }
+
+  async ensureLongKeys(): Promise<void> {
+    for (; this.#longKeys < 8; this.#longKeys++) await this.put(long(`long/${this.#longKeys}`), "");
   }
 
   async logIn(): Promise<void> {
