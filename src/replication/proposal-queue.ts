@@ -4,6 +4,7 @@ import { errors } from "../codec/errors/table.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Term } from "../lib/ids.ts";
+import { isAbandoned } from "../state/apply/proposal.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { ProposalWindow } from "./proposal-window.ts";
 
@@ -26,6 +27,8 @@ export class ProposalQueue {
   readonly #window: ProposalWindow;
   #entries: Entry[] = [];
   #isBlocked = false;
+  /** Whether entries have waited since before the last `flush`. A client that disconnects right after its request is otherwise served. */
+  #hasWaited = false;
   #paceTimer: Timer | undefined;
 
   constructor(options: ProposalQueueOptions) {
@@ -50,6 +53,7 @@ export class ProposalQueue {
   requeue(entries: readonly Entry[]): void {
     this.#options.machine.proposals.sent(entries, Number.POSITIVE_INFINITY as Term);
     this.#entries = entries.concat(this.#entries);
+    this.#hasWaited = this.#entries.length > 0;
   }
 
   /** Submits entries in batches until the window, the state machine or the log accepts no more. The rest stay queued. */
@@ -58,6 +62,8 @@ export class ProposalQueue {
     const { machine, submit } = this.#options;
     const queued = this.#entries;
     const wasBlocked = this.#isBlocked;
+    const hasWaited = this.#hasWaited;
+    this.#hasWaited = false;
     this.#entries = [];
     this.#isBlocked = false;
     // The link is saturated. These would be sent just before their own timeout, and delay later ones beyond theirs.
@@ -73,6 +79,10 @@ export class ProposalQueue {
       this.#isBlocked = length === 0;
       if (this.#isBlocked) break;
       const batch = queued.slice(start, start + length);
+      if (hasWaited && batch.some(isAbandoned)) {
+        start += this.#dropAbandoned(queued, start, batch);
+        continue;
+      }
       batch.length = machine.admit(batch, this.#window.bytes);
       if (batch.length < length) this.#pace();
       this.#isBlocked = !submit(batch);
@@ -83,7 +93,17 @@ export class ProposalQueue {
     if (start === queued.length) return;
     // `submit` may run callbacks, which may have queued more.
     queued.splice(0, start);
+    this.#hasWaited = true;
     this.#entries = this.#entries.length === 0 ? queued : queued.concat(this.#entries);
+  }
+
+  /** Fails the abandoned entries of the batch at `start` in `queued`, moves the others to the batch's end, and returns the number failed. */
+  #dropAbandoned(queued: Entry[], start: number, batch: readonly Entry[]): number {
+    const abandoned = batch.filter(isAbandoned);
+    let at = start + abandoned.length;
+    for (const entry of batch) if (!isAbandoned(entry)) queued[at++] = entry;
+    this.#options.machine.proposals.failEntries(abandoned, errors.contextCanceled);
+    return abandoned.length;
   }
 
   /** Call when submitted batches may have been lost. With `isForwarding`, the window then adapts to the link to the leader. */

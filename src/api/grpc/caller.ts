@@ -209,7 +209,7 @@ export function proposeFor<Request, Result>(
   done: ProposalDone<Result>,
 ): void {
   if (!server.auth.enabled) {
-    server.propose(server.audit === undefined ? request : { ...request, origin: call }, done, call);
+    server.propose(request.origin === call ? request : { ...request, origin: call }, done, call);
     return;
   }
   const propose = (caller: Caller | undefined, failed: Failed) =>

@@ -52,7 +52,7 @@ describe("a transaction that writes and reads", () => {
   function applyTxn(cancelled: boolean): { written: boolean; read: number } {
     const { store, proposals, applier } = createApplier();
     let read = -1;
-    const proposed = { kind: txn, bytes: new Uint8Array(0), request, waiter: { cancelled } };
+    const proposed = { kind: txn, bytes: new Uint8Array(0), request, origin: { cancelled } as never };
     const entry = proposals.entry(proposed, 0, (_error, result) => {
       const response = (result as TxnResponse).responses[1];
       if (response?.kind === "range") read = response.range.rows;

@@ -42,9 +42,12 @@ export class Proposal {
 
   /** False once the call that waited for the result has been cancelled. */
   get isAwaited(): boolean {
-    return this.request?.waiter?.cancelled !== true;
+    return this.request?.origin?.cancelled !== true;
   }
 }
+
+/** Whether the call that proposed a local entry has been cancelled. */
+export const isAbandoned = ({ decoded }: Entry): boolean => decoded instanceof Proposal && !decoded.isAwaited;
 
 /** Membership changes are passed to Raft immediately and do not record a term. */
 const wasSent = ({ request, sentTerm }: Proposal): boolean =>

@@ -132,10 +132,11 @@ export interface ProposedRequest<Request = unknown, Result = unknown> {
    * The authenticated caller; undefined if authentication is disabled or the request is not made for a user.
    */
   readonly caller?: Caller | undefined;
-  /** The originating call, for the audit log; undefined for requests that the member initiates. */
-  readonly origin?: RequestOrigin | undefined;
-  /** The call that waits for the result. Once it is cancelled, no result is built, and a lost proposal is not repeated. */
-  readonly waiter?: { readonly cancelled: boolean } | undefined;
+  /**
+   * The originating call; undefined for requests that the member initiates. Once it is cancelled, no result is built, and a proposal
+   * that is queued or lost is dropped: it could otherwise undo a later request of the same client.
+   */
+  readonly origin?: (RequestOrigin & { readonly cancelled?: boolean }) | undefined;
 }
 
 /** The properties of a call that the audit log records. */

@@ -136,3 +136,44 @@ describe("a false hint that the leader is down", () => {
     });
   }
 });
+
+describe("a request that was abandoned on an isolated member", () => {
+  // Encoded requests for the lock "L", and for lease 1.
+  const lock = (lease: number) => ["/v3lockpb.Lock/Lock", Uint8Array.of(10, 1, 76, 16, lease)] as const;
+  const releases = [
+    ["/v3lockpb.Lock/Unlock", Uint8Array.of(10, 3, ...bytesOf("L/1"))],
+    ["/etcdserverpb.Lease/LeaseRevoke", Uint8Array.of(8, 1)],
+  ] as const;
+  for (const [path, request] of releases) {
+    for (const state of ["appended", "queued"]) {
+      it(`does not release a later lock (${path}, ${state})`, async () => {
+        const { cluster, client, leader, followers, versionOf } = await started();
+        const [other] = followers;
+        const succeeds = async (member: SimMember, method: string, bytes: Uint8Array) =>
+          (await client.wait(client.network.call(member, method, bytes))).kind === "response";
+        const grant = (ID: bigint) => client.call(other, "grant", { ID, TTL: 60n });
+        for (const id of [1n, 2n]) await grant(id);
+        assert.ok(await succeeds(other, ...lock(1)));
+        for (const follower of followers) {
+          cluster.network.cut(leader, follower);
+          cluster.network.cut(follower, leader);
+        }
+        if (state === "queued") await cluster.run(2_500);
+        const patient = [client.send(leader, "put", put("before"))];
+        const { timeoutMs } = client.network;
+        client.network.timeoutMs = 1_000;
+        assert.ok(!(await succeeds(leader, path, request)));
+        client.network.timeoutMs = timeoutMs;
+        patient.push(client.send(leader, "put", put("after")));
+
+        assert.ok(await succeeds(other, path, request));
+        if (path.endsWith("Revoke")) await grant(1n);
+        assert.ok(await succeeds(other, ...lock(1)));
+        cluster.network.heal();
+        await client.wait(Promise.all(patient));
+        assert.ok(!(await succeeds(other, ...lock(2))), "the lock has two holders");
+        assert.deepEqual([await versionOf("before"), await versionOf("after")], [1n, 1n]);
+      });
+    }
+  }
+});

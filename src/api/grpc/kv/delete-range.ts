@@ -23,7 +23,7 @@ function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
     proposeFor(
       server,
       call,
-      { kind: deleteRange, request, bytes: message, waiter: call },
+      { kind: deleteRange, request, bytes: message, origin: call },
       (error, response) => {
         if (error) call.fail(error);
         else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));

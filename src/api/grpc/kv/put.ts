@@ -19,7 +19,7 @@ function putHandler(server: RpcServer): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodePutRequest(message);
     checkPutRequest(request);
-    proposeFor(server, call, { kind: put, request, bytes: message, waiter: call }, (error, response) => {
+    proposeFor(server, call, { kind: put, request, bytes: message, origin: call }, (error, response) => {
       if (error) call.fail(error);
       else call.respond(encodePutResponse(server.header(), response!));
     });

@@ -81,7 +81,7 @@ interface TxnWrite {
 }
 
 function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
-  proposeFor(server, call, { kind: txn, request, bytes, waiter: call }, (error, response) => {
+  proposeFor(server, call, { kind: txn, request, bytes, origin: call }, (error, response) => {
     if (error || isSmallTxnResponse(response!)) {
       reservation?.end();
       if (error) call.fail(error);

@@ -16,12 +16,19 @@ export class InternalClient {
   readonly #routes: GrpcRoutes;
   readonly #caller: Pick<GrpcCall, "path" | "metadata" | "peer">;
   readonly #actsFor: string | undefined;
+  #parent: Pick<GrpcCall, "onCancel"> | undefined;
 
   /** If `actsFor` is set, calls run as that user regardless of the metadata. */
   constructor(routes: GrpcRoutes, caller: Pick<GrpcCall, "path" | "metadata" | "peer">, actsFor?: string) {
     this.#routes = routes;
     this.#caller = caller;
     this.#actsFor = actsFor;
+  }
+
+  /** Cancels each call when `parent` is cancelled. `parent` retains those calls, so they must be few. */
+  cancelledWith(parent: Pick<GrpcCall, "onCancel">): this {
+    this.#parent = parent;
+    return this;
   }
 
   txn(request: PlainInit<TxnRequest>) {
@@ -51,6 +58,7 @@ export class InternalClient {
   ): Promise<Response> {
     const { path: parentPath, metadata, peer } = this.#caller;
     const call = new LocalCall(this.#routes, { path, parentPath, metadata, peer, actsFor: this.#actsFor });
+    this.#parent?.onCancel(() => call.cancel());
     try {
       await call.send(encode(input, request));
       call.halfClose();

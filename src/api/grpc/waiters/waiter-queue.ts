@@ -61,12 +61,13 @@ export class WaiterQueue {
     this.#routes = routes;
   }
 
+  /** For a call that makes one request, which is cancelled with it. */
   clientFor(call: GrpcCall): InternalClient {
-    return new InternalClient(this.#routes, call);
+    return new InternalClient(this.#routes, call).cancelledWith(call);
   }
 
   /**
-   * Like `clientFor`, for a long-running call whose token has already been accepted for a request. The caller
+   * For a long-running call whose token has already been accepted for a request. The caller
    * is identified once, so token expiry does not fail the call; permissions are still checked on each
    * request.
    *
@@ -103,7 +104,7 @@ export class WaiterQueue {
     request: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
     createLostError: () => EtcdError,
   ): Promise<Acquisition> {
-    const client = this.clientFor(call);
+    const client = new InternalClient(this.#routes, call);
     const isImplicitLease = request.lease === 0n;
     const lease = isImplicitLease ? (await client.grant(defaultLeaseSeconds)).ID : request.lease;
     // Renew the lease, as etcd does. If it does not exist, the enqueuing transaction reports that.
