@@ -1,5 +1,5 @@
 /**
- * Paces the fsyncs of a bulk load, which writes directly to the database file without a journal. Data is
+ * Paces the fsyncs of a bulk load, which writes directly to the database file without a WAL. Data is
  * synced in chunks with pauses in between, because a Raft WAL on the same disk is synced for every response
  * and would queue behind it.
  */

@@ -22,7 +22,7 @@ export interface ConnectionOptions {
   readonly sync: boolean;
   /** A limit on the file's size in pages; 0 for none. */
   readonly pagesMax: number;
-  /** Disables the journal, for a new file that is discarded unless it is completed. */
+  /** Disables the WAL and fsync, for a new file that is discarded unless it is completed. */
   readonly isBulkLoad: boolean;
   /** How long a checkpoint waits for readers. Default: 10 s. */
   readonly busyTimeoutMs?: number | undefined;
@@ -49,6 +49,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     pragma("auto_vacuum = INCREMENTAL");
     assert(isNew || !options.isBulkLoad, "sqlite: bulk load requires a new database");
     if (options.isBulkLoad) {
+      // A driver that enables SQLite's defensive mode ignores this, and uses a rollback journal.
       pragma("journal_mode = OFF");
       pragma("synchronous = OFF");
     } else {

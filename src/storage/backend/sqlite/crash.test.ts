@@ -1,6 +1,6 @@
 /** A process that is killed at any time leaves an intact store with every acknowledged write. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,8 +19,10 @@ const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 /** Start a new store after this many crashes, because the model slows down as it grows. */
 const crashesPerStore = 6;
 
-const child = fileURLToPath(new URL("../testing/crash-child.ts", import.meta.url));
-const launch = "Deno" in globalThis ? ["run", "-A", "--no-check", child] : [child];
+const launch = (child: string) => [
+  ...("Deno" in globalThis ? ["run", "-A", "--no-check"] : []),
+  fileURLToPath(new URL(`../testing/${child}`, import.meta.url)),
+];
 const tempDir = mkdtempSync(join(tmpdir(), "etclite-crash-"));
 after(() => rmSync(tempDir, { recursive: true, force: true }));
 
@@ -33,7 +35,7 @@ interface Acknowledged {
 /** Kills the child `lifeMs` after it opens the store; with `mustWrite`, not before its first write. */
 async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Promise<Acknowledged> {
   const acknowledged: Acknowledged = { opened: -1, written: 0, durable: 0 };
-  const started = spawn(process.execPath, [...launch, dir, String(seed)], {
+  const started = spawn(process.execPath, [...launch("crash-child.ts"), dir, String(seed)], {
     stdio: ["ignore", "pipe", "pipe"],
   });
   let errors = "";
@@ -106,3 +108,15 @@ for (let first = 0; first < crashes; first += crashesPerStore) {
     assert.ok(applied > 0, "nothing was ever written");
   });
 }
+
+const skip = spawnSync("strace", ["true"]).status !== 0 && "needs strace";
+
+it("a bulk load syncs the deletion of its rollback journal", { skip }, () => {
+  const dir = mkdtempSync(join(tempDir, "loaded-"));
+  const command = [process.execPath, ...launch("bulk-load-child.ts"), dir];
+  const { status, stderr } = spawnSync("strace", ["-y", "-e", "trace=/^unlink,fsync", ...command], {
+    encoding: "utf8",
+  });
+  assert.equal(status, 0, stderr);
+  assert.match(stderr.split("store.db-journal").at(-1)!, /^fsync\(.*\/loaded-\w+>\)/m);
+});

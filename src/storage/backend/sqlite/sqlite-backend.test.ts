@@ -103,7 +103,7 @@ for (const driver of drivers.filter((name) => name === preferred || name !== "no
   importSuite(subject);
   importSuite({
     ...subject,
-    name: `sqlite on ${driver}, bulk-loaded without a journal`,
+    name: `sqlite on ${driver}, bulk-loaded without a WAL`,
     open: () =>
       openSqliteBackend({ ...options(mkdtempSync(join(tempDir, "filled-"))), sync: true, isBulkLoad: true }),
   });

@@ -1,6 +1,7 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
 import { statSync } from "node:fs";
+import { dirname } from "node:path";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
@@ -14,6 +15,7 @@ import {
   hasSpaceForCheckpoint,
   openWriter,
   pragmaValue,
+  syncDir,
   syncWal,
 } from "./connection.ts";
 import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
@@ -476,6 +478,8 @@ export class SqliteWriter {
       // Enabling the WAL changed the header.
       bulkLoad.sync();
       bulkLoad.close();
+      // A deleted rollback journal that reappears after a power failure would undo the load.
+      if (this.#options.sync) syncDir(dirname(this.file));
     });
     this.#bulkLoad = undefined;
     this.#durable = this.#state;
