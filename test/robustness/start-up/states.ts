@@ -42,6 +42,8 @@ const origins = {
     await site.serve();
     await site.first.process!.stop();
     await site.write(30, site.peers[0]);
+    // A running leader retains the entries of a follower that was active in the last two election timeouts.
+    await site.stop();
     await site.serve();
     assert(existsSync(site.first.path("store.2")), "the leader has sent no snapshot");
   },

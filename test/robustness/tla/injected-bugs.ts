@@ -22,6 +22,7 @@ export const undetectableBugs: readonly string[] = [
   "read own state",
   "stale compares",
   "apply twice",
+  "repeat an unfenced proposal",
   "lose an entry",
   "lease early",
   "new leader forgets renewals",
