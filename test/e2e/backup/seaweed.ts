@@ -10,6 +10,12 @@ import { tool } from "../../framework/tools.ts";
 
 export const s3Keys = { accessKey: "suite", secretKey: "secret-of-the-suite" };
 
+/** By default, a gRPC port is 10,000 above its HTTP port, where an outgoing connection may occupy it. */
+const portFlags = ["s3", "master", "volume", "filer"].flatMap((name) => [
+  `${name}.port`,
+  `${name}.port.grpc`,
+]);
+
 export class Seaweed {
   readonly s3Port: number;
   readonly #binary: string;
@@ -18,8 +24,7 @@ export class Seaweed {
   #child: ChildProcess | undefined;
 
   private constructor(binary: string, dir: string, ports: readonly number[], more: readonly string[]) {
-    const [s3Port, master, volume, filer] = ports as [number, number, number, number];
-    this.s3Port = s3Port;
+    this.s3Port = ports[0]!;
     this.#binary = binary;
     this.#dir = dir;
     mkdirSync(join(dir, "data"), { recursive: true });
@@ -31,18 +36,17 @@ export class Seaweed {
       `-dir=${join(dir, "data")}`,
       "-ip=127.0.0.1",
       "-ip.bind=127.0.0.1",
-      `-master.port=${master}`,
-      `-volume.port=${volume}`,
-      `-filer.port=${filer}`,
+      ...portFlags.map((flag, at) => `-${flag}=${ports[at]}`),
       "-s3",
-      `-s3.port=${s3Port}`,
+      "-s3.port.iceberg=0",
       `-s3.config=${config}`,
       ...more,
     ];
   }
 
   static async start(dir: string, moreArguments: readonly string[] = []): Promise<Seaweed> {
-    const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
+    const ports = [];
+    while (ports.length < portFlags.length) ports.push(await freePort());
     const server = new Seaweed(await weed(), dir, ports, moreArguments);
     await server.start();
     return server;
