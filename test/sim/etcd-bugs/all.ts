@@ -30,7 +30,6 @@ const progressOvertakesEvents: EtcdBug = {
   detector: "comparing random watchers with the full change history",
   unit: "histories",
   found: /no event arrives after its revision was reported as delivered/,
-  firstSeed: 3,
   run: (seed) =>
     new WatchRun(seed, new MemoryBackend(), (hub) => {
       hub.scheduleProgress = (stream) => stream.sendProgress();

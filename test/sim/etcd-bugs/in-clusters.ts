@@ -17,7 +17,7 @@ const indexBeforeData: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
-  firstSeed: 32,
+  firstSeed: 6,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -114,7 +114,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  firstSeed: 2,
+  firstSeed: 6,
   equivalent:
     "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
@@ -160,7 +160,7 @@ const revisionFromRows: InjectedEtcdBug = {
   equivalent:
     "At startup, the revision is derived from the latest stored change, although compaction may have removed later ones.",
   found: /revision/,
-  firstSeed: 10,
+  firstSeed: 4,
   faults: ["kill"],
   changesHistory: true,
   onStore: (store) => {
@@ -183,7 +183,6 @@ const compactionTakesDeletion: InjectedEtcdBug = {
   equivalent:
     "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
-  firstSeed: 10,
   faults: [],
   changesHistory: true,
   onStore: (store) => {
@@ -202,7 +201,6 @@ const rangesOfOthers: InjectedEtcdBug = {
   name: "Inconsistency when reading compacted revision in TXN",
   equivalent: "Only the leader rejects a transaction that reads a compacted revision.",
   found: /revision/,
-  firstSeed: 3,
   faults: [],
   changesHistory: true,
   onServer: (server) => {
@@ -218,7 +216,7 @@ const startForgetsDeletions: InjectedEtcdBug = {
   name: "Missing delete event on watch opened on same revision as compaction",
   equivalent: "After a restart, watchers miss a delete event if compaction left only the key's tombstone.",
   found: /watches are complete/,
-  firstSeed: 32,
+  firstSeed: 14,
   faults: ["kill"],
   changesHistory: true,
   size: 1,
@@ -237,7 +235,7 @@ const progressBeforeStart: InjectedEtcdBug = {
   name: "Watch on future revision returns notifications",
   equivalent: "A watcher on a future revision receives progress notifications for earlier revisions.",
   found: /watches are ordered and unique: .* was notified of revision/,
-  firstSeed: 38,
+  firstSeed: 2,
   faults: ["partition", "freeze"],
   changesHistory: true,
   onServer: ({ watchHub }) => {
@@ -255,7 +253,7 @@ const eventsBeforeStart: InjectedEtcdBug = {
   equivalent: "A watcher on a future revision receives the next event, regardless of its revision.",
   // If the earlier revision is compacted before the watcher has read it, the watcher is wrongly cancelled instead.
   found: /watches are (ordered and unique: .* got an event of revision|complete: .* is compacted)/,
-  firstSeed: 10,
+  firstSeed: 2,
   faults: ["partition", "freeze"],
   onServer: ({ watchHub }) => {
     const { start } = watchHub;
