@@ -5,6 +5,7 @@
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import { collectNow } from "../../lib/runtime/release-memory.ts";
 import type { Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
@@ -25,7 +26,8 @@ import {
 } from "../read-files.ts";
 import { type BackupTarget, BackupTargetError } from "../target.ts";
 
-const garbageBytesMax = 32 * 1024 * 1024;
+/** Leaves room below the smallest memory limit. No client waits for these collections. */
+const garbageBytesMax = 8 * 1024 * 1024;
 
 export interface Reached {
   /**
@@ -137,6 +139,7 @@ async function applyUpTo(
   replay: Replay,
 ): Promise<readonly Entry[]> {
   for (const [at, entry] of entries.entries()) {
+    noteGarbage(entry.data.length);
     if (revision === undefined || replay.position.revision < revision || !dataRequestOf(entry)) {
       const pending = replay.apply(entry);
       if (pending !== undefined) await pending;
