@@ -3,7 +3,7 @@
  * user-mode emulation of low-end CPUs, and under Wine for Windows. Targets that this host cannot run are
  * reported with the reason.
  *
- * Required Debian packages: qemu-user-static, libc6-arm64-cross, wine, wine64, gcc-mingw-w64-x86-64-win32.
+ * Required Debian packages: qemu-user-static, libc6-arm64-cross, and wine and wine64 of version 10 (Debian 13).
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -13,6 +13,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -41,7 +42,7 @@ function runners(target: Target): readonly Runner[] {
 
 function runner({ name }: Target): Runner {
   if (name.startsWith("darwin")) return "no macOS emulator is available";
-  if (name.startsWith("windows")) return wineRunner();
+  if (name.startsWith("windows")) return has("wine") ? ["wine"] : "Wine is not installed";
   if (name.endsWith("-musl")) return muslRunner(name);
   if (name.startsWith("linux-arm64")) {
     if (process.arch === "arm64") return [];
@@ -49,20 +50,6 @@ function runner({ name }: Target): Runner {
     return existsSync(arm64Root) ? smallArm64 : "libc6-arm64-cross is not installed";
   }
   return process.arch === "x64" ? [] : "this host has a different architecture";
-}
-
-const mingw = "x86_64-w64-mingw32-gcc-win32";
-
-function wineRunner(): Runner {
-  if (!has("wine")) return "Wine is not installed";
-  return has(mingw) ? ["wine"] : "the MinGW compiler, needed for a library that Wine lacks, is not installed";
-}
-
-/** Builds the DLL that Debian's Wine lacks into `dir`. */
-function buildWineStub(dir: string): void {
-  const source = join(root, "scripts/release/bcryptprimitives.c");
-  const made = spawnSync(mingw, ["-shared", "-o", join(dir, "bcryptprimitives.dll"), source, "-ladvapi32"]);
-  if (made.status !== 0) throw new Error(`${mingw}: ${made.stderr}`);
 }
 
 /** The musl loader is not enough: the executable also needs a libstdc++ built for musl, as on Alpine. */
@@ -91,9 +78,10 @@ async function checkTarget(
   const dir = mkdtempSync(join(tmpdir(), `try-${target.name}-`));
   try {
     const unpacked = await unpack(file, dir);
-    const binary = join(unpacked, target.isWindows ? "etcd.exe" : "etcd");
-    if (target.isWindows) buildWineStub(unpacked);
     const start = join(dir, "start");
+    // Named etcd, it would lack etclite's own commands. Under Wine, it also finds itself by the path of `start`.
+    const binary = `${start}.exe`;
+    renameSync(join(unpacked, target.isWindows ? "etcd.exe" : "etcd"), binary);
     const env = { ...process.env, WINEPREFIX: join(dir, "wine"), WINEDEBUG: "-all" };
     writeFileSync(start, `#!/bin/sh\nexec ${[...prefix, `"${binary}"`].join(" ")} "$@"\n`);
     chmodSync(start, 0o755);
