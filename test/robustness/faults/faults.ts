@@ -191,7 +191,8 @@ export class Faults implements Nemesis {
   }
 
   async #terminate(victim: ClusterMember): Promise<void> {
-    await victim.server?.stop(30_000);
+    // The victim is down already while all members are killed.
+    if (victim.isUp) await victim.server!.stop(30_000);
     this.#add("terminate", victim, 4_000, () => this.#restart([victim]));
   }
 
