@@ -227,6 +227,8 @@ export class RandomRequests {
 
   #compact(): Call {
     const init = { revision: this.revision(), physical: this.#random.chance(0.8) };
+    // etcd would accept this, and return a constant from HashKV afterwards.
+    if (init.revision === 0n && this.state.compacted === 0n) init.revision = 1n;
     return call("KV/Compact", rpc.CompactionRequestSchema, init);
   }
 
