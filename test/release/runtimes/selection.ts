@@ -1,4 +1,4 @@
-/** Selects the test files of the suite. `npm test` runs all files on the pinned Bun. Each pattern is a path prefix. */
+/** Selects the test files of the suite. CI runs all files on the pinned Bun. Each pattern is a path prefix. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
