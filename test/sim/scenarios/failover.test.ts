@@ -159,18 +159,18 @@ describe("a request that was abandoned on an isolated member", () => {
           cluster.network.cut(follower, leader);
         }
         if (state === "queued") await cluster.run(2_500);
-        const patient = [client.send(leader, "put", put("before"))];
+        const pendingPuts = [client.send(leader, "put", put("before"))];
         const { timeoutMs } = client.network;
         client.network.timeoutMs = 1_000;
         assert.ok(!(await succeeds(leader, path, request)));
         client.network.timeoutMs = timeoutMs;
-        patient.push(client.send(leader, "put", put("after")));
+        pendingPuts.push(client.send(leader, "put", put("after")));
 
         assert.ok(await succeeds(other, path, request));
         if (path.endsWith("Revoke")) await grant(1n);
         assert.ok(await succeeds(other, ...lock(1)));
         cluster.network.heal();
-        await client.wait(Promise.all(patient));
+        await client.wait(Promise.all(pendingPuts));
         assert.ok(!(await succeeds(other, ...lock(2))), "the lock has two holders");
         assert.deepEqual([await versionOf("before"), await versionOf("after")], [1n, 1n]);
       });
