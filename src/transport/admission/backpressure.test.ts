@@ -59,3 +59,35 @@ it("completes a small read while larger ones wait, even across event-loop iterat
   assert.deepEqual(responses, ["small"]);
   assert.equal(budget.waitingCalls, 0);
 });
+
+it("pauses a read at its threshold within its first time slice, and releases it when the call is cancelled", () => {
+  const [batchBytes, connectionBytes] = [128 * 1024, 2048 * 1024];
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open();
+  budget.addLarge({ pendingBytes: connectionBytes });
+  budget.changePending(connectionBytes);
+  const listeners: (() => void)[] = [];
+  const onCancel = (listener: () => void) => listeners.push(listener);
+  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel } as unknown as GrpcCall;
+  // On a fast enough host, the whole read fits into one slice.
+  const server: StepRunner = {
+    runSteps: (steps, done, _failed, _isCancelled, reservation) => {
+      while (reservation!.canProceed()) {
+        const step = steps.next();
+        if (step.done) return done(step.value);
+      }
+      reservation!.wait(() => {});
+    },
+  };
+  runUnaryRead(server, {
+    call,
+    requestBytes: 1,
+    *steps(reservation) {
+      while (reservation.bytes < connectionBytes) yield void reservation.add(batchBytes);
+    },
+    done: (_value, { bytes }) => budget.changePending(bytes),
+    failed: assert.fail,
+  });
+  assert.deepEqual([budget.waitingCalls, budget.callMustWait], [1, false]);
+  for (const listener of listeners) listener();
+  assert.deepEqual([budget.waitingCalls, budget.heldBytes], [0, connectionBytes]);
+});

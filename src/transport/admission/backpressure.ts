@@ -171,11 +171,7 @@ export function runRead<T>(server: StepRunner, read: Read<T>): void {
     reservation,
   );
   // Most reads have ended by now, and are never charged.
-  charge(call, reservation);
-}
-
-function charge(call: GrpcCall, reservation: ReadReservation): void {
-  if (!call.cancelled && reservation.charge()) call.onCancel(() => reservation.end());
+  reservation.charge();
 }
 
 /** A read that produces a single response. */
@@ -202,8 +198,8 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
     return;
   }
   const run = () => {
-    const reservation = new ReadReservation(sendBudget, requestBytes);
-    if (sendBudget?.readMustWait === true) charge(call, reservation);
+    const reservation = new ReadReservation(call, requestBytes);
+    if (sendBudget?.readMustWait === true) reservation.charge();
     const done = (value: T) => read.done(value, reservation);
     runRead(server, { call, reservation, steps: read.steps(reservation), done, failed });
   };
@@ -211,7 +207,7 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
     run();
     return;
   }
-  const reservation = new ReadReservation(sendBudget, requestBytes);
+  const reservation = new ReadReservation(call, requestBytes);
   server.runSteps(
     trySmallRead(read.steps(reservation), reservation, requestBytes + sendBudget.smallReadBytes),
     (small) => {

@@ -15,7 +15,8 @@ function setUp(more: Partial<typeof limits> = {}) {
 }
 
 function reserve(budget: ConnectionSendBudget, requestBytes: number): ReadReservation {
-  const reservation = new ReadReservation(budget, requestBytes);
+  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} };
+  const reservation = new ReadReservation(call, requestBytes);
   reservation.charge();
   return reservation;
 }

@@ -93,6 +93,13 @@ class ReadPace {
   }
 }
 
+/** The part of a `GrpcCall` that a read's reservation uses. */
+interface ReadingCall {
+  readonly peer: { readonly sendBudget?: ConnectionSendBudget | undefined };
+  readonly cancelled: boolean;
+  onCancel(callback: () => void): void;
+}
+
 /** The memory that one read holds until its response is queued. It counts against the budget from `charge` to `end`. */
 export class ReadReservation {
   /** Undefined for an in-process call, which is not limited. */
@@ -102,12 +109,14 @@ export class ReadReservation {
   isEnded = false;
   /** Set while a streaming read waits for its client, so that the exemption passes to a read that can use it. */
   isIdle = false;
+  readonly #call: ReadingCall;
   /** `budget`, while the bytes count against it. */
   #charged: ConnectionSendBudget | undefined;
   #resume: (() => void) | undefined;
 
-  constructor(budget: ConnectionSendBudget | undefined, requestBytes: number) {
-    this.budget = budget;
+  constructor(call: ReadingCall, requestBytes: number) {
+    this.#call = call;
+    this.budget = call.peer.sendBudget;
     this.bytes = requestBytes;
   }
 
@@ -121,17 +130,19 @@ export class ReadReservation {
     this.#charged?.changeReserved(bytes);
   }
 
-  /** Starts counting against the budget. Returns false if there is no budget, or if this was charged or ended before. */
-  charge(): boolean {
+  /** Starts counting against the budget, until `end` or the cancellation of the call. Idempotent. */
+  charge(): void {
     const { budget } = this;
-    if (this.isEnded || this.#charged !== undefined || budget === undefined) return false;
+    if (this.isEnded || this.#charged !== undefined || budget === undefined || this.#call.cancelled) return;
     this.#charged = budget;
     budget.reads.add(this);
     budget.changeReserved(this.bytes);
-    return true;
+    this.#call.onCancel(() => this.end());
   }
 
+  /** Whether the read may take its next step. Charges it first if it is no longer small. */
   canProceed(): boolean {
+    if (this.bytes > smallReadBytes.normal) this.charge();
     return this.#charged === undefined || this.#charged.allows(thresholds.read, this);
   }
 

@@ -56,7 +56,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
-  const reservation = new ReadReservation(call.peer.sendBudget, request.key.length + request.rangeEnd.length);
+  const reservation = new ReadReservation(call, request.key.length + request.rangeEnd.length);
   // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other reads.
   const meter = isKeyOrdered(request) ? undefined : (bytes: number) => reservation.add(bytes);
   const batches = server.store.rangeBatches(request, { rows: batchRows, bytes: batchBytes, meter }, true);

@@ -63,7 +63,7 @@ class SnapshotCall {
     this.#release = release;
     this.#server = server;
     this.#call = call;
-    this.#reservation = new ReadReservation(call.peer.sendBudget, 0);
+    this.#reservation = new ReadReservation(call, 0);
     this.#snapshot = snapshot;
     this.#version = encodeUtf8(server.status.versions.storage);
     this.#startMs = server.clock.monotonicMs();
