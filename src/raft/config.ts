@@ -13,7 +13,7 @@ export interface RaftConfig {
   readonly id: MemberId;
   /**
    * Ticks without leader contact before an election starts. Each timeout is randomized to between one and two
-   * times this value.
+   * times this value, or 1.5 times for the first attempt after a leader falls silent (see `campaignTicks`).
    */
   readonly electionTicks: number;
   /** Ticks between heartbeats. Must be less than `electionTicks`; typically one tenth of it. */

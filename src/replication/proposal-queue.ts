@@ -97,7 +97,7 @@ export class ProposalQueue {
     this.#entries = this.#entries.length === 0 ? queued : queued.concat(this.#entries);
   }
 
-  /** Fails the abandoned entries of the batch at `start` in `queued`, moves the others to the batch's end, and returns the number failed. */
+  /** Fails the abandoned entries of the batch at `start` in `queued`, moves the remaining entries to its end, and returns the number failed. */
   #dropAbandoned(queued: Entry[], start: number, batch: readonly Entry[]): number {
     const abandoned = batch.filter(isAbandoned);
     let at = start + abandoned.length;

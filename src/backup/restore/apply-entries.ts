@@ -26,7 +26,7 @@ import {
 } from "../read-files.ts";
 import { type BackupTarget, BackupTargetError } from "../target.ts";
 
-/** Leaves room below the smallest memory limit. No client waits for these collections. */
+/** Keeps a restore within the smallest memory limit. No client waits for these collections. */
 const garbageBytesMax = 8 * 1024 * 1024;
 
 export interface Reached {

@@ -34,7 +34,7 @@ const pollIntervalMsMin = 100;
 const stopTimeoutMs = 1000;
 /** A backup that is this much older than `--backup-delay` allows is a problem. */
 const lateAfterMs = 300_000;
-/** How long a new leader may look for the end of an existing backup before that is a problem. */
+/** How long a new leader may take to find the end of an existing backup before that is a problem. */
 const takeoverMsMax = 30_000;
 /** A follower concludes that its leader makes no backup after this many requests, at most this far apart. */
 const [emptyPollsMax, emptyPollMs] = [3, 10_000];
