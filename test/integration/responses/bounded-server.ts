@@ -12,7 +12,7 @@ import type { SendLimits } from "../../../src/transport/admission/send-budget.ts
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { startTestServer } from "../../framework/test-server.ts";
+import { startTestServer, testSettings } from "../../framework/test-server.ts";
 
 const KiB = 1024;
 
@@ -46,6 +46,8 @@ export class BoundedServer {
   ): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
+      // As in `memoryBudget`.
+      settings: { ...testSettings, rowCacheBytes: sendLimits.connectionBytes },
     });
     const routes = createRoutes(server, new HealthStatus());
     const ports = new RpcServer({

@@ -58,6 +58,10 @@ describe("small responses", () => {
     await server.fill("l", 200, 10_000);
     client = await server.stalledClient();
     const all = create(RangeRequestSchema, { key: text("l"), rangeEnd: text("m") });
+    // Fill the row cache, because cached rows are read in the largest steps.
+    const reader = await server.readingClient();
+    reader.unary(1, rangePath, toBinary(RangeRequestSchema, all));
+    await reader.response(1);
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
     await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls >= 15);
   });

@@ -39,7 +39,7 @@ export type Batches<T> = Generator<EncodedRows | undefined, T, undefined>;
 const cachedRowsMin = 32;
 const cachedBytesMin = 32 * 1024;
 /** Cached rows take no time, so a read pauses after this many bytes of them only to let the send budget stop it. */
-const bytesPerPause = 2 * 1024 * 1024;
+const bytesPerPause = defaultBatches.bytes;
 
 /**
  * Resolves the requested revision; 0 or less means `current`.
