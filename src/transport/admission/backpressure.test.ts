@@ -91,3 +91,16 @@ it("pauses a read at its threshold within its first time slice, and releases it 
   for (const listener of listeners) listener();
   assert.deepEqual([budget.waitingCalls, budget.heldBytes], [0, connectionBytes]);
 });
+
+it("holds small reads to the limit when they run later than they were admitted", () => {
+  const [responseBytes, connectionBytes] = [50_000, 1_000_000];
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open();
+  budget.changePending(0.6 * connectionBytes);
+  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const { server, runAll } = busyServer();
+  const done = () => budget.changePending(responseBytes);
+  for (let count = 0; count < 100; count++)
+    runUnaryRead(server, { call, requestBytes: 1, steps: oneStep, done, failed: assert.fail });
+  runAll();
+  assert.ok(budget.pendingBytes <= connectionBytes + responseBytes, `${budget.pendingBytes} bytes`);
+});

@@ -211,7 +211,8 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
   server.runSteps(
     trySmallRead(read.steps(reservation), reservation, requestBytes + sendBudget.smallReadBytes),
     (small) => {
-      if (small === undefined) return run();
+      // Other responses may have used up the budget while this read was queued.
+      if (small === undefined || sendBudget.callMustWait) return run();
       // The remaining work for a small response must not wait for budget either, even in a later event-loop
       // iteration.
       reservation.end();
