@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { runRead, runUnaryRead, type StepRunner } from "./backpressure.ts";
-import { ServerSendBudget } from "./send-budget.ts";
+import { ReadReservation, ServerSendBudget } from "./send-budget.ts";
 
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
@@ -103,4 +103,15 @@ it("holds small reads to the limit when they run later than they were admitted",
     runUnaryRead(server, { call, requestBytes: 1, steps: oneStep, done, failed: assert.fail });
   runAll();
   assert.ok(budget.pendingBytes <= connectionBytes + responseBytes, `${budget.pendingBytes} bytes`);
+});
+
+it("does not start a streaming read if the budget ran out after its call was admitted", () => {
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100 }).open();
+  budget.changePending(200);
+  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const reservation = new ReadReservation(call, 1);
+  const mayStart: boolean[] = [];
+  const server: StepRunner = { runSteps: () => void mayStart.push(reservation.canProceed()) };
+  runRead(server, { call, reservation, steps: oneStep(), done: assert.fail, failed: assert.fail });
+  assert.deepEqual(mayStart, [false]);
 });

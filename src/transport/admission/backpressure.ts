@@ -157,6 +157,8 @@ export interface Read<T> {
 export function runRead<T>(server: StepRunner, read: Read<T>): void {
   const { call, reservation, steps, done, failed } = read;
   reservation.isIdle = false;
+  // A stream writes its rows without reserving them, and the budget may have run out since its call was admitted.
+  if (reservation.budget?.callMustWait === true) reservation.charge();
   server.runSteps(
     steps,
     (value) => {
