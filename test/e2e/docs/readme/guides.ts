@@ -114,10 +114,11 @@ sqlite3.connect('state.db').executescript('''
 CREATE TABLE kine (id INTEGER PRIMARY KEY, name, created, deleted, create_revision, prev_revision, lease, value);
 INSERT INTO kine VALUES (1, 'compact_rev_key', 1, 0, 0, 0, 0, NULL), (42, 'greeting', 1, 0, 0, 0, 0, 'hello');
 ''')"
-${page.take("state.db --to", "snapshot restore")}
+echo "data-dir: data" > etclite.yml
+${page.take("state.db --to", "snapshot restore").replace(/^chown .*/m, "")}
 start
 etclite ctl get greeting -w fields`;
-  return script.replaceAll(/\/var\/lib\/\S+\//g, "");
+  return script.replaceAll(/\/(var\/lib|etc)\/\S+\//g, "");
 }
 
 function grpcProxy(page: CodeBlocks): string {
