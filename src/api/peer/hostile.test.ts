@@ -284,10 +284,11 @@ describe("hostile streams", () => {
   it("that announce a large frame but send little use little memory", async () => {
     const a = await TestMember.start({ id: 1, limits: { streamTimeoutMs: 60_000 } });
     const sockets: Socket[] = [];
-    const { url, server } = await fakePeer((socket) => {
+    const { url, server } = await fakePeer((socket, head) => {
       socket.write(streamHead);
-      // Announce a 60 MiB frame, then send it one byte at a time.
-      socket.write(chunk(Buffer.concat([Buffer.from([2]), uint64(60 * 1024 * 1024)])));
+      // Announce a 60 MiB frame, then send it one byte at a time. Only the append stream has frame types.
+      const type = Buffer.from(head.includes("/stream/message/") ? [] : [2]);
+      socket.write(chunk(Buffer.concat([type, uint64(60 * 1024 * 1024)])));
       sockets.push(socket);
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
@@ -298,6 +299,7 @@ describe("hostile streams", () => {
       if (i % 50 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     assert.ok(process.memoryUsage().rss - before < 50 * 1024 * 1024);
+    assert.equal(a.logged(/lost TCP streaming/), undefined);
     await a.stop();
     for (const socket of sockets) socket.destroy();
     server.close();
