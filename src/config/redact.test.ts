@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parseInitialCluster } from "./bootstrap.ts";
 import { entries } from "./config.ts";
-import { redactArgs } from "./redact.ts";
+import { redactArgs, redactMessage } from "./redact.ts";
 import { load } from "./testing/load.ts";
 
 describe("redactArgs", () => {
@@ -62,4 +62,9 @@ describe("a malformed value with a password", () => {
       }
     });
   }
+});
+
+it("redacts a repeated secret in one pass over the message", () => {
+  const args = ["--auth-token", ".", "", "--auth-token", "."];
+  assert.equal(redactMessage("invalid value .", args), "invalid value ...");
 });

@@ -87,9 +87,13 @@ export function redactArgs(args: readonly string[]): string[] {
 /** Redacts an error message that may quote any of `args`. */
 export function redactMessage(message: string, args: readonly string[]): string {
   const quotedValue = (arg: string) => goQuote(arg.replace(/^-[^=]*=/, ""));
-  const replace = (text: string, displayed: string, at: number) =>
-    text
-      .replaceAll(args[at]!, () => displayed)
-      .replaceAll(quotedValue(args[at]!), () => quotedValue(displayed));
+  // Each pass reads the whole message and can lengthen it, so there is only one per distinct secret.
+  const replaced = new Set<string>();
+  const replace = (text: string, displayed: string, at: number) => {
+    const arg = args[at]!;
+    if (displayed === arg || replaced.has(arg)) return text;
+    replaced.add(arg);
+    return text.replaceAll(arg, () => displayed).replaceAll(quotedValue(arg), () => quotedValue(displayed));
+  };
   return redactUrls(redactArgs(args).reduce(replace, message));
 }
