@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { runRead, runUnaryRead, type StepRunner } from "./backpressure.ts";
-import { ReadReservation, ServerSendBudget } from "./send-budget.ts";
+import { type ConnectionSendBudget, ReadReservation, ServerSendBudget } from "./send-budget.ts";
 
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
@@ -24,6 +24,12 @@ function busyServer() {
   return { server, runAll };
 }
 
+/** A call that adds its cancellation listeners to `listeners`. */
+function callOn(sendBudget: ConnectionSendBudget, listeners: (() => void)[] = []): GrpcCall {
+  const onCancel = (listener: () => void) => listeners.push(listener);
+  return { peer: { sendBudget }, cancelled: false, onCancel } as unknown as GrpcCall;
+}
+
 function* oneStep(): Generator<undefined, string, undefined> {
   yield undefined;
   return "small";
@@ -34,7 +40,7 @@ it("completes a small read while larger ones wait, even across event-loop iterat
   budget.addLarge({ pendingBytes: 200 });
   budget.changePending(260);
   assert.deepEqual([budget.readMustWait, budget.callMustWait], [true, false]);
-  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const call = callOn(budget);
   const { server, runAll } = busyServer();
   const failed = assert.fail;
   const responses: string[] = [];
@@ -66,8 +72,7 @@ it("pauses a read at its threshold within its first time slice, and releases it 
   budget.addLarge({ pendingBytes: connectionBytes });
   budget.changePending(connectionBytes);
   const listeners: (() => void)[] = [];
-  const onCancel = (listener: () => void) => listeners.push(listener);
-  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel } as unknown as GrpcCall;
+  const call = callOn(budget, listeners);
   // On a fast enough host, the whole read fits into one slice.
   const server: StepRunner = {
     runSteps: (steps, done, _failed, _isCancelled, reservation) => {
@@ -96,7 +101,7 @@ it("holds small reads to the limit when they run later than they were admitted",
   const [responseBytes, connectionBytes] = [50_000, 1_000_000];
   const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open();
   budget.changePending(0.6 * connectionBytes);
-  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const call = callOn(budget);
   const { server, runAll } = busyServer();
   const done = () => budget.changePending(responseBytes);
   for (let count = 0; count < 100; count++)
@@ -108,7 +113,7 @@ it("holds small reads to the limit when they run later than they were admitted",
 it("does not start a streaming read if the budget ran out after its call was admitted", () => {
   const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100 }).open();
   budget.changePending(200);
-  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const call = callOn(budget);
   const reservation = new ReadReservation(call, 1);
   const mayStart: boolean[] = [];
   const server: StepRunner = { runSteps: () => void mayStart.push(reservation.canProceed()) };
