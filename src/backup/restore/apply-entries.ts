@@ -7,7 +7,7 @@ import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import { collectNow } from "../../lib/runtime/release-memory.ts";
-import type { Replay } from "../../replication/raft/replay.ts";
+import { InvalidEntryError, type Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { textOf } from "../../state/requests/describe.ts";
 import { jumpKinds } from "../../state/requests/kv/revision-jump.ts";
@@ -104,10 +104,7 @@ export async function applyEntries(
       }
     }
   } catch (cause) {
-    const error =
-      cause instanceof DecodeError
-        ? new EntriesFileError(fileName, `an entry cannot be decoded (${cause.message})`)
-        : cause;
+    const error = withFileName(cause, fileName);
     if (
       !(
         error instanceof EntriesFileError ||
@@ -123,6 +120,14 @@ export async function applyEntries(
     throw new Error(`${error.message}; --to-revision ${revision} restores the state before that point`);
   }
   return { point: reached, next: undefined };
+}
+
+/** Converts an error about the content of an entry into an `EntriesFileError`. Returns any other error unchanged. */
+function withFileName(cause: unknown, fileName: string): unknown {
+  if (cause instanceof DecodeError)
+    return new EntriesFileError(fileName, `an entry cannot be decoded (${cause.message})`);
+  if (cause instanceof InvalidEntryError) return new EntriesFileError(fileName, cause.message);
+  return cause;
 }
 
 function positionOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {

@@ -10,7 +10,7 @@ import { type ClusterId, type MemberId, noMember, type Revision } from "../../li
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { finish } from "../../lib/steps.ts";
-import { applyChange } from "../../raft/confchange/changer.ts";
+import { applyChange, ConfChangeError } from "../../raft/confchange/changer.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 import { minLeaseTtlSeconds } from "../../state/lease/lessor.ts";
 import { openState } from "../../state/load-state.ts";
@@ -20,6 +20,9 @@ import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { type EntrySource, StateMachine, type StateMachineSettings } from "../../state/state-machine.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
+
+/** An entry can be decoded, but is not valid after the entries before it. */
+export class InvalidEntryError extends Error {}
 
 export interface ReplayOptions {
   /** Contains the state up to some applied index. The caller closes it. */
@@ -160,7 +163,12 @@ export class Replay implements EntrySource {
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     if (this.#votersAfter && "nodeId" in change)
       return { ...this.#confState, voters: this.#votersAfter(this.#machine.cluster, change) };
-    this.#confState = applyChange(this.#confState, change);
+    try {
+      this.#confState = applyChange(this.#confState, change);
+    } catch (cause) {
+      if (!(cause instanceof ConfChangeError)) throw cause;
+      throw new InvalidEntryError(`a configuration change is invalid (${cause.message})`, { cause });
+    }
     return this.#confState;
   }
 

@@ -278,14 +278,15 @@ describe("a restore from a backup", () => {
     assert.deepEqual(revisions, [1002, 2002]);
   });
 
-  it("names the file of an entry that has a valid checksum and cannot be decoded", async () => {
+  /** A snapshot, followed by one entry with a valid checksum. */
+  async function backupWithEntry(type: EntryType, data: Uint8Array) {
     const server = await BackedUpServer.start();
     await server.snapshot();
     const { timeline } = parseName([...server.target.files.keys()][0]!)!;
     const last = server.states.at(-1)!;
     const index = (last.index + 1) as RaftIndex;
     const writer = new EntriesWriter();
-    writer.addEntry({ type: EntryType.normal, term: 9 as Term, index, data: Uint8Array.of(0x22, 5) });
+    writer.addEntry({ type, term: 9 as Term, index, data });
     writer.addRecoveryPoint({ index, revision: last.revision, atMs: last.atMs });
     const file = writer.finish();
     await server.target.create(
@@ -293,7 +294,18 @@ describe("a restore from a backup", () => {
       file.chunks,
       file.totalBytes,
     );
-    await assert.rejects(restore(server.target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);
+    return server.target;
+  }
+
+  it("names the file of an entry that has a valid checksum and cannot be decoded", async () => {
+    const target = await backupWithEntry(EntryType.normal, Uint8Array.of(0x22, 5));
+    await assert.rejects(restore(target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);
+  });
+
+  it("names the file of an invalid configuration change, and restores the state before it", async () => {
+    const target = await backupWithEntry(EntryType.confChangeV2, new Uint8Array(0));
+    await assert.rejects(restore(target), /entries-\S+: a configuration change is invalid.*--to-revision 1 /);
+    assert.equal((await restore(target, { goal: { revision: 1 as Revision } })).revision, 1);
   });
 
   it("is not affected if the first read of every file returns a wrong byte", async () => {
