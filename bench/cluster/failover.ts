@@ -57,7 +57,7 @@ async function series(
   add("median", quantile(outagesMs, 0.5));
   add("maximum", Math.max(...outagesMs), goal);
   context.results.add(
-    { title: `${title}, failed puts per failover`, unit: "", digits: 1 },
+    { title: `leader ${signal}, failed puts`, unit: "per failover", digits: 1 },
     subject.name,
     failed / times,
   );
