@@ -4,6 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, write
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { extract } from "tar";
+import { normalizeModes } from "./archive.ts";
 import type { Architecture } from "./libc.ts";
 import { root } from "./paths.ts";
 import type { Version } from "./version.ts";
@@ -22,6 +23,7 @@ export function buildDeb(
   try {
     cpSync(join(root, "deploy", "debian"), cwd, { recursive: true });
     stageArchive(archive, cwd);
+    normalizeModes(cwd);
     const env = {
       VERSION: version.name,
       ARCHITECTURE: architecture,

@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import packageJson from "../../package.json" with { type: "json" };
+import { writeTarGz } from "../../scripts/release/archive.ts";
 import { notesOf } from "../../scripts/release/finish.ts";
 import { nativeBuild } from "../../scripts/release/native.ts";
 import { sha256 } from "../../scripts/release/sums.ts";
+import { readTar } from "../../scripts/release/tar.ts";
 import { archivesOf, chosenTargets } from "../../scripts/release/targets.ts";
 
 const version = "Git SHA: 123456789\nGo OS/Arch: linux/arm64\netclite Build: aot\n";
@@ -40,6 +42,23 @@ describe("a release", () => {
   it("rejects a file that differs from the tested one", () => {
     assert.throws(() => accept(version, "etcd"), /lacks "\w+ {2}etcd"/);
     assert.throws(() => accept(version, "meta.json"), /lacks "\w+ {2}meta.json"/);
+  });
+
+  it("is usable by all users even if it was built with umask 077", async () => {
+    const dir = mkdtempSync(join(tmpdir(), "etclite-modes-"));
+    try {
+      mkdirSync(join(dir, "top"), { mode: 0o700 });
+      writeFileSync(join(dir, "top", "LICENSE"), "text", { mode: 0o600 });
+      writeFileSync(join(dir, "top", "etcd"), "code", { mode: 0o700 });
+      await writeTarGz(join(dir, "top.tar.gz"), dir, "top", new Date(0));
+      const entries = await readTar(readFileSync(join(dir, "top.tar.gz")));
+      assert.deepEqual(
+        [...entries.values()].map(({ path, mode }) => `${path} ${mode.toString(8)}`),
+        ["top 755", "top/LICENSE 644", "top/etcd 755"],
+      );
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
   });
 
   it("has a JIT archive beside each AOT archive, and lists both in its notes", () => {
