@@ -13,13 +13,19 @@ const text = (path: string): string => readFileSync(join(root, path), "utf8");
  * Builds the release notes from the current documentation.
  * @throws Error if the documentation does not cover `version`.
  */
-export const notesOf = (version: string, key: SigningKey | undefined, archives: readonly Archive[]): string =>
+export const notesOf = (
+  version: string,
+  key: SigningKey | undefined,
+  archives: readonly Archive[],
+  isUnproved = false,
+): string =>
   releaseNotes({
     version,
     changelog: text("CHANGELOG.md"),
     upgrading: text("docs/operations/upgrading.md"),
     key,
     archives,
+    isUnproved,
   });
 
 /** Must be called after all other files are in `dir`. */

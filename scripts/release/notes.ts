@@ -17,13 +17,22 @@ export interface NotesSources {
   /** Undefined if the release is not signed. */
   readonly key: SigningKey | undefined;
   readonly archives: readonly Archive[];
+  /** Whether the build skipped the release gate. */
+  readonly isUnproved: boolean;
 }
 
 /** @throws Error if either document does not cover the version. */
-export function releaseNotes({ version, changelog, upgrading, key, archives }: NotesSources): string {
+export function releaseNotes({
+  version,
+  changelog,
+  upgrading,
+  key,
+  archives,
+  isUnproved,
+}: NotesSources): string {
   const [fromEtclite, fromEtcd, back] = upgradeRow(upgrading, version);
   return `# etclite ${version}
-
+${isUnproved ? unproved : ""}
 ## Verifying the download
 
 ${key ? signed(key) : unsigned}
@@ -61,6 +70,10 @@ etcdctl endpoint hashkv --cluster
 ${changesOf(changelog, version)}
 `;
 }
+
+const unproved = `
+**This is a test build, not a release.** It was built with \`--unproved\`, so the test results in its documentation may describe other code.
+`;
 
 const sumsCommand = `sha256sum --check --ignore-missing ${sumsName}`;
 const macOsNote = "On macOS, use `shasum -a 256` instead of `sha256sum`.";

@@ -9,7 +9,7 @@
  * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
  * signed if ETCLITE_SIGNING_KEY is set.
  *
- * The build fails unless `npm run prove -- --check` passes. `--unproved` builds unsigned artifacts anyway, for tests.
+ * The build fails unless `npm run prove -- --check` passes in a clean work tree. `--unproved` builds unsigned artifacts anyway, for tests.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -55,8 +55,9 @@ const hasAot = (target: Target): boolean =>
 const archives = chosenTargets(values.target).flatMap((target) => archivesOf(target, hasAot(target)));
 // Do this first, so that a bad key or missing notes fail before the long compilation.
 const key = signingKey(process.env);
-const notes = notesOf(version.name, key, archives);
-requireProof();
+const isUnproved = values.unproved && key === undefined;
+const notes = notesOf(version.name, key, archives, isUnproved);
+if (!isUnproved) requireProof();
 /** All of docs/ and deploy/ is included so that the README's links work. */
 const documents = [
   "README.md",
@@ -78,9 +79,11 @@ interface Artifact {
 }
 
 function requireProof(): void {
-  if (values.unproved && key === undefined) return;
   const check = ["test/robustness/prove/run.ts", "--check"];
-  if (spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" }).status === 0) return;
+  // The check and the build read the work tree, but the artifacts name the commit.
+  if (hasUncommittedChanges())
+    console.error("a release must match its commit; commit or remove the changes that git status lists");
+  else if (spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" }).status === 0) return;
   console.error(`to build artifacts for tests instead, pass --unproved and leave ${keyVariable} unset`);
   process.exit(1);
 }

@@ -61,6 +61,11 @@ describe("a release", () => {
     }
   });
 
+  it("states in its notes that it skipped the release gate", () => {
+    assert.match(notesOf(packageJson.version, undefined, [], true), /test build, not a release/);
+    assert.doesNotMatch(notesOf(packageJson.version, undefined, []), /test build/);
+  });
+
   it("has a JIT archive beside each AOT archive, and lists both in its notes", () => {
     const targets = chosenTargets(["linux-amd64", "darwin-arm64"]);
     const archives = targets.flatMap((target) => archivesOf(target, target.name === "linux-amd64"));
