@@ -1,6 +1,6 @@
 /** `snapshot save`: downloads one member's database to a file, atomically. */
 import { createHash } from "node:crypto";
-import { open, rename, rm } from "node:fs/promises";
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import type { Client } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { snapshot } from "../../../client/methods/maintenance.ts";
@@ -63,14 +63,10 @@ async function save(call: CtlCall, client: Client, endpoint: string, path: strin
   }
 }
 
-interface Sink {
-  write(bytes: Uint8Array): Promise<unknown>;
-}
-
 async function receive(
   call: CtlCall,
   client: Client,
-  file: Sink,
+  file: FileHandle,
   onFirst: () => void,
 ): Promise<{ size: number; version: string }> {
   // There is no timeout unless one is given explicitly, because downloading a large database can take a long
@@ -88,7 +84,8 @@ async function receive(
   try {
     for await (const { blob, remaining_bytes, version: reportedVersion } of stream) {
       if (size === 0) onFirst();
-      await file.write(blob);
+      // This continues at the current offset. Unlike `write`, it does not stop after a short write.
+      await file.writeFile(blob);
       size += blob.length;
       version = reportedVersion || version;
       const known = Buffer.concat([tail, blob]);
