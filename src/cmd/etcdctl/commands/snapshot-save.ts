@@ -24,9 +24,10 @@ export async function snapshotSave(call: CtlCall): Promise<undefined> {
   }
   const options = await call.clientOptions();
   if (options.endpoints.length !== 1) {
+    const remedy = call.isNamedEtcdctl ? "" : "; select one with --endpoints or ETCDCTL_ENDPOINTS";
     throw new Exit(
       ExitCode.interrupted,
-      `snapshot must be requested to one selected node, not multiple [${options.endpoints.join(" ")}]`,
+      `snapshot must be requested to one selected node, not multiple [${options.endpoints.join(" ")}]${remedy}`,
     );
   }
   call.loggerName = "client";
