@@ -183,8 +183,22 @@ async function buildAll(into: string): Promise<Artifact[]> {
   return artifacts;
 }
 
+/** Builds again, and exits before anything is signed if an artifact differs. */
+async function requireReproducible(artifacts: readonly Artifact[]): Promise<void> {
+  const second = join(releaseDir, "second");
+  const again = await buildAll(second);
+  rmSync(second, { recursive: true });
+  const differ = artifacts.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);
+  if (differ.length > 0) {
+    console.error(`not reproducible: ${differ.join(", ")}`);
+    process.exit(1);
+  }
+  console.log(`reproducible: both builds of ${artifacts.length} artifacts are identical`);
+}
+
 if (hasUncommittedChanges()) console.log("note: the work tree has uncommitted changes");
 const artifacts = await buildAll(releaseDir);
+if (values.check) await requireReproducible(artifacts);
 finishRelease(releaseDir, notes, key);
 const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`.padStart(10);
 for (const { file, bytes, binaryBytes } of artifacts)
@@ -194,16 +208,3 @@ for (const { file, bytes, binaryBytes } of artifacts)
 console.log(
   key ? `signed with ${key.fingerprint}` : `NOT SIGNED: set ${keyVariable} to the path of an SSH key`,
 );
-if (values.check) {
-  const second = join(releaseDir, "second");
-  const again = await buildAll(second);
-  rmSync(second, { recursive: true });
-  const differ = artifacts.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);
-  console.log(
-    differ.length === 0
-      ? "reproducible: both builds are identical"
-      : `not reproducible: ${differ.join(", ")}`,
-  );
-  console.log(`${artifacts.length - differ.length} passed, ${differ.length} failed`);
-  process.exit(differ.length === 0 ? 0 : 1);
-}
