@@ -208,7 +208,10 @@ describe("utl check", () => {
       [none.status, none.out],
       [1, `start: create: ${join(root, "none", "member")} has no data\n`],
     );
-    assert.match(none.err, /^Error: stat .*store\.db: no such file or directory\n$/);
+    assert.match(
+      none.err,
+      /^Error: stat .*store\.db: no such file or directory: check the path.* or a backup\n$/,
+    );
     assert.match((await utl("check")).err, /^Error: check requires --data-dir or --config-file\n$/);
   });
 });

@@ -102,7 +102,10 @@ export async function storeOf(dataDir: string): Promise<string> {
   if (found.etcd === "data") {
     throw new Error(`${dataDir} is an etcd data directory: use etcdutl, or \`etclite utl import\` it first`);
   }
-  throw new Error(`stat ${join(dir, "store.db")}: no such file or directory`);
+  throw new Error(
+    `stat ${join(dir, "store.db")}: no such file or directory: check the path, and that its disk is mounted. ` +
+      "If the database is lost and the server does not start, restore a snapshot or a backup",
+  );
 }
 
 /** @throws Error unless the WAL directory is that of this data directory. The WAL itself may have been lost. */
