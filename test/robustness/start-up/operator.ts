@@ -58,9 +58,13 @@ export class Operator {
         ? this.restoreSnapshot()
         : this.utl("restore", "--config-file", this.#member.configFile);
     };
+    const removeFlag = async (): Promise<undefined> => {
+      this.#member.settings = {};
+    };
     return [
       ["printed command", command !== undefined, runCommand],
       ["start", text.includes("start the server once"), async () => undefined],
+      ["remove the flag", text.includes("without --force-new-cluster"), removeFlag],
       ["join", text.includes("split brain"), async () => void this.moveAside()],
       ["replace", size > 1 && /replace (this|a cluster) member/.test(text), () => this.#replace()],
       [

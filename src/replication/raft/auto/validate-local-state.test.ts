@@ -84,7 +84,10 @@ const startBeside = (
 it("a new cluster is not forced on members that have a leader", async () => {
   const start = (hasLeader: boolean, forceNewCluster: boolean) =>
     startBeside(joined({ hasLeader }), { forceNewCluster });
-  await assert.rejects(start(true, true), /have a leader: start this one without --force-new-cluster$/);
+  await assert.rejects(
+    start(true, true),
+    /have a leader: start this member \(.+\) without --force-new-cluster$/,
+  );
   await start(true, false);
   await start(false, true);
 });
@@ -96,7 +99,7 @@ it("a new cluster is not forced on a member that has newer data", async () => {
   };
   await assert.rejects(
     start(2, 6),
-    /^Error: a has newer data: its last entry is 6 of term 2, and this member's is 5 of term 2\. Start a /,
+    /^Error: a has newer data: its last entry is 6 of term 2, and this member's is 5 of term 2\. To keep that data, start this member \(.+\) without --force-new-cluster, and force a only /,
   );
   await assert.rejects(start(3, 1), /^Error: a has newer data/);
   await start(2, 5);

@@ -149,7 +149,7 @@ export async function validateLocalState(local: LocalState, options: ValidateOpt
     await options.publish(claimOf(local, flags, hasYielded));
   while (!options.isStopped()) {
     const peers = await pollPeers(flags, client, local);
-    if (forceNewCluster) checkForcedStart(local, peers);
+    if (forceNewCluster) checkForcedStart(local, flags, peers);
     if (!local.isSingleMember && acknowledgedIndex(local, peers) > local.last.index)
       await local.markRecovering();
     const verdict = forceNewCluster
@@ -369,17 +369,21 @@ function detectStaleIdentity(
 }
 
 /** A forced start removes all peers, which then replace their data with this member's. */
-function checkForcedStart({ clusterId, last }: LocalState, peers: readonly PolledPeer[]): void {
+function checkForcedStart(
+  { clusterId, last }: LocalState,
+  flags: AutoFlags,
+  peers: readonly PolledPeer[],
+): void {
   const members = sameCluster(clusterId, peers);
-  if (members.some(({ status }) => status.hasLeader)) {
-    throw new BootstrapError("the other members have a leader: start this one without --force-new-cluster");
-  }
+  const remedy = `start this member (${flags.dataDir}) without --force-new-cluster`;
+  if (members.some(({ status }) => status.hasLeader))
+    throw new BootstrapError(`the other members have a leader: ${remedy}`);
   const newer = members.find(({ status }) => isNewer(status.last, last));
   if (newer === undefined) return;
   const { name, status } = newer;
   throw new BootstrapError(
     `${name} has newer data: its last entry is ${status.last.index} of term ${status.last.term}, and this member's is ${last.index} of term ${last.term}. ` +
-      `Start ${name} with --force-new-cluster instead, and this one without it; or stop ${name} first`,
+      `To keep that data, ${remedy}, and force ${name} only if there is still no quorum. To continue without it, stop ${name} first`,
   );
 }
 
