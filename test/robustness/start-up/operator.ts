@@ -61,10 +61,14 @@ export class Operator {
     const removeFlag = async (): Promise<undefined> => {
       this.#member.settings = {};
     };
+    const startPeers = async (): Promise<undefined> => {
+      for (const peer of this.#site.peers) peer.start();
+    };
     return [
       ["printed command", command !== undefined, runCommand],
       ["start", text.includes("start the server once"), async () => undefined],
       ["remove the flag", text.includes("without --force-new-cluster"), removeFlag],
+      ["start the peers", text.includes("start the missing members"), startPeers],
       ["join", text.includes("split brain"), async () => void this.moveAside()],
       ["replace", size > 1 && /replace (this|a cluster) member/.test(text), () => this.#replace()],
       [

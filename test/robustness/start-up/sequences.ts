@@ -36,6 +36,11 @@ const steps = {
     rollBack(context);
     await force(context);
   },
+  /** A forced member is also empty if it is killed between setting stale data aside and installing the backup. */
+  async "forced-lost-disk"(context: Context) {
+    remove(context.site.first.dataDir);
+    await force(context);
+  },
   async "lost-tail"(context: Context) {
     loseTail(context);
     await recover(context);

@@ -43,6 +43,9 @@ export interface Shape {
 const refusal =
   /^.*(member halted by|split brain|waiting to restore.*utl restore|cannot use its data[\s\S]*no member has usable data).*/m;
 
+/** A refusal only while no peer is running. */
+const waitForPeers = /^.*only when all its members respond.*/m;
+
 type Settings = Record<string, string | number | boolean>;
 
 interface Reply {
@@ -158,9 +161,10 @@ export class Member {
     await until(
       `${this.name} serves or refuses`,
       async () => {
-        result = this.isRunning
-          ? (refusal.exec(this.log().join("\n"))?.[0] ?? (await this.keys()))
-          : this.log().at(-1);
+        const log = this.log().join("\n");
+        const isAlone = !this.#site.peers.some(({ isRunning }) => isRunning);
+        const match = refusal.exec(log) ?? (isAlone ? waitForPeers.exec(log) : null);
+        result = this.isRunning ? (match?.[0] ?? (await this.keys())) : this.log().at(-1);
         return true;
       },
       60_000,

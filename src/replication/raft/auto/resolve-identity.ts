@@ -282,6 +282,9 @@ function bootstrapWaitFields(
   if (peers.some(({ status }) => status === undefined)) {
     return {
       why: "a new cluster is bootstrapped only when all its members respond",
+      action:
+        "start the missing members, even if their disks are empty, or remove those that are gone for good from --initial-cluster",
+      "data-dir": flags.dataDir,
       ...missingFields(peers),
     };
   }
