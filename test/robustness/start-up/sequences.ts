@@ -178,10 +178,14 @@ const loseTail = ({ site, images }: Context): void =>
   copy(join(images.at(-1)!.dir, "member/log"), site.first.path("log"));
 
 /** A single member cannot know that it is stale until the target returns. */
-async function catchUpLate({ site }: Context): Promise<void> {
+async function catchUpLate({ site, operator }: Context): Promise<void> {
   await whileOffline(site, async () => {
     for (const member of site.members) member.start();
-    assert.notEqual(typeof (await site.first.outcome()), "string", "an offline member must start");
+    await operator.recover();
+    // Only peers can show that the image is from another cluster, or from before a forced start.
+    const allowed = site.peers.length > 0 ? ["join", "remove the flag"] : [];
+    const others = operator.followed.filter((remedy) => !allowed.includes(remedy));
+    assert.deepEqual(others, [], "an offline member must start");
   });
   await until(
     "the member catches up",
