@@ -101,6 +101,8 @@ export interface RunningMember {
   readonly clientPorts: readonly number[];
   /** The first client URL, such as `http://127.0.0.1:PORT`. */
   readonly endpoint: string;
+  /** Whether the member started from an existing WAL. */
+  readonly hadWal: boolean;
   /** Resolves when the member has joined its cluster and serves all requests. */
   readonly started: Promise<void>;
   /** Resolves with the first unrecoverable error. The caller must then stop the member. */
@@ -270,6 +272,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     metrics,
     clientPorts: ports.clientPorts,
     endpoint: endpointOf(config, ports.clientPorts),
+    hadWal: data.hasWal,
     started,
     stop: () => shutdown.run(shutdownGraceMs),
     abort: () => shutdown.run(0),

@@ -59,12 +59,18 @@ async function runUntilStopped(options: RunOptions): Promise<void> {
       : undefined;
   let restartCause: Error | undefined;
   let haltCause: Error | undefined;
+  let mayRevalidate = config.initialClusterState === "auto" && config.sharedLog === "";
   for (let delayMs = restartMsMin; !signal.aborted; ) {
     const startMs = systemClock.monotonicMs();
     let member: RunningMember | undefined;
     try {
       member = await startMember({ config, logger, peers: true, signal, restartCause, ...lasting });
-      return await supervise(member, options, stopRequested, healer);
+      const wasReady = await supervise(member, options, stopRequested, healer);
+      if (wasReady || member.failure() || !member.hadWal || !mayRevalidate) return;
+      // Unless it is shutting down, the member was removed, and no peer said so when it validated its data. They respond now.
+      // Only one more start is made, because peers without `auto` never say so.
+      mayRevalidate = false;
+      restartCause = undefined;
     } catch (error) {
       if (signal.aborted && error === signal.reason) return;
       releaseFrames(error);
@@ -117,14 +123,14 @@ const isRecoverableError = (config: Config, error: unknown): error is Error =>
 
 /**
  * Runs the member until it ends, and always stops it before settling. Rejects if the member fails to become
- * ready or finds its data unusable.
+ * ready or finds its data unusable. Otherwise resolves with whether it was ready before it ended.
  */
 async function supervise(
   member: RunningMember,
-  { config, logger, onReady, onFatal }: RunOptions,
+  { config, logger, signal, onReady, onFatal }: RunOptions,
   stopRequested: Promise<void>,
   healer: Healer | undefined,
-): Promise<void> {
+): Promise<boolean> {
   const watch = healer?.watch(member.server);
   const failed = Promise.race([member.failed, ...(watch ? [watch.due] : [])]);
   const ended = Promise.race([failed, member.removed, stopRequested]);
@@ -134,16 +140,19 @@ async function supervise(
       unusable = error;
     else onFatal(error);
   });
+  const isReady = Promise.race([member.started.then(() => true), ended.then(() => false)]);
   try {
-    if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
+    if (await isReady) {
       logger.info("ready to serve client requests");
       reportToSystemd(logger, "READY=1");
       onReady(member.clientPorts);
     }
-    // After an error the process may continue, halted or with new data.
-    if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
+    // After an error or an early removal the process may continue, halted or with new data.
+    if ((await ended) === undefined && (signal.aborted || (await isReady)))
+      reportToSystemd(logger, "STOPPING=1");
   } finally {
     await member.stop().finally(() => watch?.stop());
   }
   if (unusable !== undefined) throw unusable;
+  return isReady;
 }

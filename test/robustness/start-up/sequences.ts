@@ -52,6 +52,18 @@ const steps = {
     site.first.notePrecious();
     if (site.shape.size === 1 && site.shape.backup !== "restore") await recover(context);
   },
+  /** The image has an ID that the cluster has removed since, and starts before any peer can say so. */
+  async "removed-image"(context: Context): Promise<void> {
+    const { site, images } = context;
+    await steps.corrupt(context);
+    if (site.peers.length === 0) return;
+    await rebuilt(site);
+    await site.stop();
+    copy(images.at(-1)!.dir, site.first.dataDir);
+    site.first.notePrecious();
+    site.first.start();
+    await until("the member runs Raft", () => site.first.log().some((line) => line.includes("now serving")));
+  },
   async "snapshot-restore"({ site, operator }: Context) {
     await site.serve();
     await site.saveSnapshot();
