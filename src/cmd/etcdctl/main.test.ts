@@ -208,7 +208,7 @@ describe("etcdctl", () => {
       },
     ));
 
-  it("says how to select one member for a snapshot, unless invoked as etcdctl", async () => {
+  it("explains how to select one member for a snapshot, unless invoked as etcdctl", async () => {
     const words = ["snapshot", "save", join(dir, "two.db"), "--endpoints=a:1,b:1"];
     assert.match((await ctl(words)).err, /not multiple \[a:1 b:1\]; select one with --endpoints/);
     assert.match((await ctl(words, { isNamed: true })).err, /not multiple \[a:1 b:1\]\n$/);

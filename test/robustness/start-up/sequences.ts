@@ -52,7 +52,7 @@ const steps = {
     site.first.notePrecious();
     if (site.shape.size === 1 && site.shape.backup !== "restore") await recover(context);
   },
-  /** The image has an ID that the cluster has removed since, and starts before any peer can say so. */
+  /** The image has an ID that the cluster has removed since, and starts before any peer can report the removal. */
   async "removed-image"(context: Context): Promise<void> {
     const { site, images } = context;
     await steps.corrupt(context);
