@@ -41,7 +41,10 @@ export interface DiskFile {
    * may have been written.
    */
   write(bytes: Uint8Array, position: number): Promise<void>;
-  /** Like `write`, but resolves only once the data and the new file size would survive a power failure. */
+  /**
+   * Like `write`, but resolves only once `bytes` and the new file size would survive a power failure. Earlier writes
+   * may remain unsynced. Meant for appends to a log, where it can be faster than `write` and `sync`.
+   */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
   /** Makes the written data and the file size durable (fdatasync). */
   sync(): Promise<void>;
@@ -78,12 +81,7 @@ export async function writeFile(disk: Disk, path: string, chunks: Iterable<Uint8
 
 /** Creates or truncates a file, and writes `text` durably. The caller must sync the directory. */
 export async function writeTextFile(disk: Disk, path: string, text: string): Promise<void> {
-  const file = await disk.open(path, "create");
-  try {
-    await file.writeDurably(new TextEncoder().encode(text), 0);
-  } finally {
-    await file.close();
-  }
+  await writeFile(disk, path, [new TextEncoder().encode(text)]);
 }
 
 /** Atomically replaces the file `name` in `dir` with `text`. The result is durable when this resolves. */

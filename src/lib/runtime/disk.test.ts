@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,6 +7,35 @@ import { after, before, describe, it } from "node:test";
 import { nodeDisk, type WriteSome, writeAll } from "./disk.ts";
 
 const windows = process.platform === "win32";
+
+/** The name that stat(1) gives the file system of `dir`, or "" outside Linux. */
+function fileSystemName(dir: string): string {
+  if (process.platform !== "linux") return "";
+  return spawnSync("stat", ["-f", "-c", "%T", dir], { encoding: "utf8" }).stdout.trim();
+}
+
+/** Whether aligned and unaligned durable writes to a new file in `dir` open it with O_DSYNC. */
+async function usesDsync(dir: string): Promise<boolean> {
+  const path = join(dir, "dsync");
+  const file = await nodeDisk.open(path, "create");
+  await file.writeDurably(new Uint8Array(512), 0);
+  await file.writeDurably(new Uint8Array(1), 512);
+
+  const flags: number[] = [];
+  for (const fd of readdirSync("/proc/self/fd")) {
+    try {
+      if (readlinkSync(`/proc/self/fd/${fd}`) !== path) continue;
+    } catch {
+      continue; // the descriptor that readdir used
+    }
+    const info = readFileSync(`/proc/self/fdinfo/${fd}`, "utf8");
+    flags.push(Number.parseInt(/flags:\s+([0-7]+)/.exec(info)![1]!, 8));
+  }
+  await file.close();
+
+  assert.ok(flags.length > 0);
+  return flags.some((flag) => (flag & 0o10000) !== 0);
+}
 
 describe("nodeDisk", () => {
   let root = "";
@@ -48,25 +78,21 @@ describe("nodeDisk", () => {
     await again.close();
   });
 
-  it("uses O_DSYNC for durable writes, except on Deno", {
-    skip: process.platform !== "linux" && "needs /proc",
+  it("uses O_DSYNC on ext4 and XFS, except on Deno", {
+    skip: !["ext2/ext3", "xfs"].includes(fileSystemName(tmpdir())) && "needs ext4 or XFS",
   }, async () => {
-    const path = join(root, "dsync");
-    const file = await nodeDisk.open(path, "create");
-    await file.writeDurably(Uint8Array.from([1]), 0);
-    const flags: number[] = [];
-    for (const fd of readdirSync("/proc/self/fd")) {
-      try {
-        if (readlinkSync(`/proc/self/fd/${fd}`) !== path) continue;
-      } catch {
-        continue; // the descriptor that readdir used
-      }
-      const info = readFileSync(`/proc/self/fdinfo/${fd}`, "utf8");
-      flags.push(Number.parseInt(/flags:\s+([0-7]+)/.exec(info)![1]!, 8));
+    assert.equal(await usesDsync(root), process.versions["deno"] === undefined);
+  });
+
+  it("does not use O_DSYNC on another file system", {
+    skip: fileSystemName("/dev/shm") !== "tmpfs" && "needs tmpfs",
+  }, async () => {
+    const dir = mkdtempSync("/dev/shm/disk-");
+    try {
+      assert.equal(await usesDsync(dir), false);
+    } finally {
+      rmSync(dir, { recursive: true });
     }
-    const dsync = flags.filter((flag) => (flag & 0o10000) !== 0).length;
-    assert.equal(dsync, process.versions["deno"] === undefined ? 1 : 0);
-    await file.close();
   });
 
   it("writes aligned and unaligned ranges on any file system", async () => {

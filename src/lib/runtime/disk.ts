@@ -2,11 +2,9 @@
  * The `Disk` implementation on `node:fs`, which Bun, Node and Deno all provide. How a write becomes durable
  * depends on the platform.
  *
- * Linux: the file is opened a second time with O_DSYNC, so that one `write` is equivalent to `write` plus
- * `fdatasync` (open(2)). This saves one of two thread pool round trips: 175 us instead of 260 us for a
- * 352-byte record on ext4. Deno is excluded, because its `fs.write` would block the event loop until the
- * drive responds, whereas its `fdatasync` runs in a thread. Sector-aligned writes bypass the page cache
- * (sector-writer.ts).
+ * Linux: `write` followed by `fdatasync`, as in etcd, except on `writeThroughFileSystems`. There, the file is
+ * opened a second time with O_DSYNC, which saves one of two thread pool round trips: 175 us instead of 260 us
+ * for a 352-byte record on ext4. Sector-aligned writes also bypass the page cache (sector-writer.ts).
  *
  * Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be, because NTFS
  * journals metadata.
@@ -35,6 +33,7 @@ import {
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../disk.ts";
+import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
 
@@ -45,7 +44,20 @@ const dirMode = 0o700;
 /** False if `writeDurably` and `sync` do not flush the drive's write cache (see above). */
 export const flushesDriveCache = !(process.platform === "darwin" && process.versions["bun"] !== undefined);
 
-const writesThrough = process.platform === "linux" && process.versions["deno"] === undefined;
+/**
+ * The file systems on which the `power-cut` suite shows that an O_DSYNC write is durable, with and without O_DIRECT.
+ * open(2) promises that everywhere, but F2FS in Linux 6.1 and 6.12 completes some direct writes without flushing the
+ * drive's cache. A stacked file system such as overlayfs does not report what is below it.
+ */
+const writeThroughFileSystems: readonly FileSystem[] = ["ext4", "xfs"];
+
+/** Whether durable writes to the file at `path` may use O_DSYNC instead of `fdatasync`. */
+async function mayWriteThrough(path: string): Promise<boolean> {
+  // Deno's `fs.write` would block the event loop until the drive responds, whereas its `fdatasync` runs in a thread.
+  if (process.versions["deno"] !== undefined) return false;
+
+  return writeThroughFileSystems.includes(await fileSystemOf(path));
+}
 
 const openFlags: Record<OpenMode, number> = {
   read: constants.O_RDONLY,
@@ -89,7 +101,9 @@ function writerOf(fd: number): WriteSome {
 class NodeFile implements DiskFile {
   readonly #path: string;
   readonly #fd: number;
-  /** Opened with O_DSYNC on the first durable write, on platforms that use it. */
+  /** Undefined until the first durable write. */
+  #writesThrough: boolean | undefined;
+  /** Opened with O_DSYNC on the first durable write that needs it. */
   #durableFd: number | undefined;
   /** Undefined until the first sector-aligned write; null if direct I/O is not supported. */
   #sectors: SectorWriter | undefined | null;
@@ -120,11 +134,13 @@ class NodeFile implements DiskFile {
   }
 
   async writeDurably(bytes: Uint8Array, position: number): Promise<void> {
-    if (!writesThrough) {
+    this.#writesThrough ??= await mayWriteThrough(this.#path);
+    if (!this.#writesThrough) {
       await this.write(bytes, position);
       await this.sync();
       return;
     }
+
     if (SectorWriter.takes(bytes, position) && (await this.#writeSectors(bytes, position))) return;
     this.#durableFd ??= await promisified<number>((done) =>
       open(this.#path, constants.O_WRONLY | constants.O_DSYNC, done),

@@ -7,9 +7,10 @@
  * direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
  */
 import { close, constants, open, write } from "node:fs";
-import { type FileHandle, open as openHandle, statfs } from "node:fs/promises";
+import { type FileHandle, open as openHandle } from "node:fs/promises";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
 import { writeAll } from "./disk.ts";
+import { type FileSystem, fileSystemOf } from "./file-system.ts";
 
 /** The largest block size of any drive. */
 const blockBytes = 4096;
@@ -21,8 +22,8 @@ const largeBytes = 256 * 1024;
 /** On Deno, `fs.write` would block the event loop until the drive responds. */
 const canUseDirectIo = process.platform === "linux" && process.versions["deno"] === undefined;
 
-/** The `statfs` types of ext4, XFS, Btrfs, F2FS and overlayfs. */
-const localTypes = [0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x794c7630];
+/** The file systems on which the `power-cut` suite shows that `fdatasync` makes direct writes durable. */
+const directFileSystems: readonly FileSystem[] = ["ext4", "xfs", "btrfs", "f2fs", "overlayfs"];
 
 /** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
 let spareMemory: Uint8Array | undefined;
@@ -122,8 +123,7 @@ export class NewFile {
 
 /** Resolves to undefined if direct I/O is unavailable. */
 async function openDirect(path: string): Promise<Direct | undefined> {
-  const { type } = await statfs(path).catch(() => ({ type: 0 }));
-  if (!localTypes.includes(type >>> 0)) return undefined;
+  if (!directFileSystems.includes(await fileSystemOf(path))) return undefined;
   const memory = spareMemory ?? alignedMemory(pages);
   spareMemory = undefined;
   if (memory === undefined) return undefined;

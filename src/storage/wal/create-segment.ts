@@ -47,8 +47,8 @@ export async function createSegment(options: CreateSegmentOptions): Promise<Open
   const { bytes, chain } = encodeInitialBytes(options, name);
   const file = await withIoContext("create", temporary, disk.open(temporary, "create"));
   try {
-    if (sync) await withIoContext("write", temporary, file.writeDurably(bytes, 0));
-    else await withIoContext("write", temporary, file.write(bytes, 0));
+    await withIoContext("write", temporary, file.write(bytes, 0));
+    if (sync) await withIoContext("sync", temporary, file.sync());
   } finally {
     await file.close();
   }

@@ -163,7 +163,8 @@ describe("openWal on a failing disk", () => {
     const faults: [string, string, RegExp][] = [
       ["makeDir", "EROFS", /cannot create directory \/d\/log: read-only file system \(EROFS\)/],
       ["open", "EACCES", /cannot create .*tmp: permission denied \(EACCES\)/],
-      ["writeDurably", "ENOSPC", /cannot write .*tmp: no space left on device \(ENOSPC\)/],
+      ["write", "ENOSPC", /cannot write .*tmp: no space left on device \(ENOSPC\)/],
+      ["sync", "ENOSPC", /cannot sync .*tmp: no space left on device \(ENOSPC\)/],
       ["rename", "EIO", /cannot rename .*tmp: input\/output error \(EIO\)/],
       ["syncDir", "EIO", /cannot sync the directory of .*wal: input\/output error \(EIO\)/],
       ["list", "EMFILE", /cannot read directory .*: too many open files \(EMFILE\)/],
