@@ -14,6 +14,9 @@ function fileSystemName(dir: string): string {
   return spawnSync("stat", ["-f", "-c", "%T", dir], { encoding: "utf8" }).stdout.trim();
 }
 
+const isExt4OrXfs = ["ext2/ext3", "xfs"].includes(fileSystemName(tmpdir()));
+const hasTmpfs = fileSystemName("/dev/shm") === "tmpfs";
+
 /** Whether aligned and unaligned durable writes to a new file in `dir` open it with O_DSYNC. */
 async function usesDsync(dir: string): Promise<boolean> {
   const path = join(dir, "dsync");
@@ -79,13 +82,13 @@ describe("nodeDisk", () => {
   });
 
   it("uses O_DSYNC on ext4 and XFS, except on Deno", {
-    skip: !["ext2/ext3", "xfs"].includes(fileSystemName(tmpdir())) && "needs ext4 or XFS",
+    skip: !isExt4OrXfs && "needs ext4 or XFS",
   }, async () => {
     assert.equal(await usesDsync(root), process.versions["deno"] === undefined);
   });
 
   it("does not use O_DSYNC on another file system", {
-    skip: fileSystemName("/dev/shm") !== "tmpfs" && "needs tmpfs",
+    skip: !hasTmpfs && "needs tmpfs",
   }, async () => {
     const dir = mkdtempSync("/dev/shm/disk-");
     try {
