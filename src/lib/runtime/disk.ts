@@ -6,8 +6,7 @@
  * opened a second time with O_DSYNC, which saves one of two thread pool round trips: 175 us instead of 260 us
  * for a 352-byte record on ext4. Sector-aligned writes also bypass the page cache (sector-writer.ts).
  *
- * Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be, because NTFS
- * journals metadata.
+ * Windows: `fdatasync` is FlushFileBuffers. sync-dir.ts describes directories.
  *
  * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and Deno
  * (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
@@ -20,7 +19,6 @@ import {
   constants,
   fdatasync,
   fstat,
-  fsync,
   ftruncate,
   mkdir,
   open,
@@ -36,6 +34,7 @@ import type { Disk, DiskFile, OpenMode } from "../disk.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
+import { syncDir } from "./sync-dir.ts";
 
 /** Owner-only access, because the WAL contains every value. etcd uses the same modes. */
 const fileMode = 0o600;
@@ -178,16 +177,6 @@ class NodeFile implements DiskFile {
     for (const fd of fds) {
       await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
     }
-  }
-}
-
-async function syncDir(dir: string): Promise<void> {
-  if (process.platform === "win32") return;
-  const fd = await promisified<number>((done) => open(dir, constants.O_RDONLY, done));
-  try {
-    await promisified<void>((done) => fsync(fd, done as (error: NodeJS.ErrnoException | null) => void));
-  } finally {
-    await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
   }
 }
 

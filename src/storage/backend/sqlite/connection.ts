@@ -4,10 +4,11 @@
  * No other code in the process may open and close the database file or the -shm file: closing any descriptor
  * of a file releases all of the process's POSIX locks on it, including SQLite's.
  */
-import { closeSync, fdatasyncSync, fsyncSync, openSync, statfsSync, statSync } from "node:fs";
+import { closeSync, fdatasyncSync, openSync, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
+import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";
 import { applicationId, schema, schemaVersion, schemaVersionWithValueFile } from "./schema.ts";
@@ -65,7 +66,8 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     const isCheckpointed = tryCheckpoint(db, file, options.sync);
     verify(db, file);
     if (isCheckpointed) verifyLength(db, file);
-    syncDir(dirname(file));
+    // The process that created the file may have crashed before it synced the directory.
+    syncDirBlocking(dirname(file));
     return db;
   } catch (error) {
     db.close();
@@ -145,6 +147,8 @@ export function syncWal(file: string): void {
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") throw noSharedMemory(file);
   pragmaValue(db, `synchronous = ${sync ? "NORMAL" : "OFF"}`);
+  // On macOS, a plain fsync lets the drive reorder a checkpoint's writes. Other platforms ignore this.
+  pragmaValue(db, "fullfsync = ON");
   pragmaValue(db, "wal_autocheckpoint = 0");
 }
 
@@ -235,20 +239,6 @@ function verifyLength(db: SqliteDatabase, file: string): void {
       `offset ${actual}`,
       `the file is truncated: expected ${expected} bytes`,
     );
-  }
-}
-
-/**
- * Makes the file's directory entry durable. The process that created the file may have crashed before doing
- * so.
- */
-export function syncDir(dir: string): void {
-  if (process.platform === "win32") return;
-  const descriptor = openSync(dir, "r");
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
   }
 }
 

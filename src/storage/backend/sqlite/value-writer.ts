@@ -11,9 +11,9 @@ import { dirname } from "node:path";
 import { crc32c } from "../../../lib/crc32c.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { valueChecksum } from "./checksums.ts";
-import { syncDir } from "./connection.ts";
 import { FreeBlocks } from "./free-blocks.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import {
@@ -295,7 +295,7 @@ export class ValueWriter {
   #open(): number {
     if (this.#descriptor === undefined) {
       this.#descriptor = openSync(this.#path, constants.O_RDWR | constants.O_CREAT, 0o600);
-      if (this.#options.sync) syncDir(dirname(this.#path));
+      if (this.#options.sync) syncDirBlocking(dirname(this.#path));
     }
     return this.#descriptor;
   }

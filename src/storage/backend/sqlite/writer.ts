@@ -3,6 +3,7 @@
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
 import { MemtableWriter } from "./apply-memtable.ts";
@@ -15,7 +16,6 @@ import {
   hasSpaceForCheckpoint,
   openWriter,
   pragmaValue,
-  syncDir,
   syncWal,
 } from "./connection.ts";
 import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
@@ -479,7 +479,7 @@ export class SqliteWriter {
       bulkLoad.sync();
       bulkLoad.close();
       // A deleted rollback journal that reappears after a power failure would undo the load.
-      if (this.#options.sync) syncDir(dirname(this.file));
+      if (this.#options.sync) syncDirBlocking(dirname(this.file));
     });
     this.#bulkLoad = undefined;
     this.#durable = this.#state;
