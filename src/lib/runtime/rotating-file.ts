@@ -11,7 +11,6 @@
 import {
   closeSync,
   createReadStream,
-  createWriteStream,
   existsSync,
   fstatSync,
   futimesSync,
@@ -21,10 +20,11 @@ import {
   renameSync,
   statSync,
 } from "node:fs";
-import { rename, unlink, utimes } from "node:fs/promises";
+import { open, rename, unlink } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { zlib } from "./lazy-builtins.ts";
+import { syncDir } from "./sync-dir.ts";
 
 export interface LogRotation {
   /** Maximum size of a file in bytes. */
@@ -257,16 +257,22 @@ export class RotatingFile {
   }
 }
 
-/** Compresses a file. At every step, a complete copy exists under one of its two names. */
+/** Compresses a file. At every step, and after a power failure, a complete copy exists under one of its two names. */
 async function gzip(path: string): Promise<void> {
   const { mode, atime, mtime } = statSync(path);
   const part = path + compressed + unfinished;
-  await pipeline(
-    createReadStream(path),
-    zlib().createGzip(),
-    createWriteStream(part, { mode: mode & 0o777 }),
-  );
-  await utimes(part, atime, mtime);
+  const file = await open(part, "w", mode & 0o777);
+  try {
+    await pipeline(createReadStream(path), zlib().createGzip(), async (chunks: AsyncIterable<Uint8Array>) => {
+      for await (const chunk of chunks) await file.writeFile(chunk);
+    });
+    await file.utimes(atime, mtime);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+
   await rename(part, path + compressed);
+  await syncDir(dirname(path));
   await unlink(path);
 }

@@ -12,6 +12,7 @@ import { powerDiskUnsupportedReason } from "./power-disk.ts";
 import { type SingleOptions, singleTrials } from "./single-trials.ts";
 import { snapshotTrials } from "./snapshot-trials.ts";
 import { takeoverTrials } from "./takeover-trials.ts";
+import { toolTrials } from "./tool-trials.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 type Trials = (options: TrialOptions) => Promise<string>;
@@ -21,18 +22,19 @@ const single =
   (options) =>
     singleTrials({ ...options, ...more });
 
-/** The scenarios, each with its percentage of the power failures. */
-const parts: Readonly<Record<string, { readonly percent: number; readonly trials: Trials }>> = {
-  first: { percent: 10, trials: firstStarts },
-  log: { percent: 25, trials: single({ flags: [], loadMs: 300 }) },
+/** The scenarios, each with its relative share of the power failures. */
+const parts: Readonly<Record<string, { readonly share: number; readonly trials: Trials }>> = {
+  first: { share: 10, trials: firstStarts },
+  log: { share: 25, trials: single({ flags: [], loadMs: 300 }) },
   // Entries trimmed from the WAL must be durable in the store.
-  store: { percent: 20, trials: single({ flags: ["--snapshot-count=200"], loadMs: 1_500 }) },
+  store: { share: 20, trials: single({ flags: ["--snapshot-count=200"], loadMs: 1_500 }) },
   segments: {
-    percent: 15,
+    share: 15,
     trials: single({ flags: ["--snapshot-count=20", "--max-wals=1"], loadMs: 100, fillsLog: true }),
   },
-  snapshot: { percent: 15, trials: snapshotTrials },
-  takeover: { percent: 15, trials: takeoverTrials },
+  snapshot: { share: 15, trials: snapshotTrials },
+  takeover: { share: 15, trials: takeoverTrials },
+  tools: { share: 10, trials: toolTrials },
 };
 
 /** Negative controls: disks that acknowledge syncs of these files or directories without performing them. */
@@ -74,10 +76,10 @@ const optionsFor = (name: string, losses: number): TrialOptions => ({
 });
 
 let survived = 0;
-const percent = chosen.reduce((sum, name) => sum + (parts[name]?.percent ?? 0), 0);
+const shares = chosen.reduce((sum, name) => sum + (parts[name]?.share ?? 0), 0);
 for (const [name, part] of Object.entries(parts)) {
   if (!chosen.includes(name)) continue;
-  const losses = Math.ceil((rounds * part.percent) / percent);
+  const losses = Math.ceil((rounds * part.share) / shares);
   await report.check(
     `${name}: ${losses} power failures lose no acknowledged write`,
     async () => {

@@ -1,5 +1,8 @@
 /** `context`: lists the contexts or sets the current one. */
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { replaceFile } from "../../../lib/disk.ts";
+import { diskForOwner } from "../../../lib/runtime/dir-owner.ts";
 import type { CtlCall } from "../call.ts";
 import { contextPath, readContexts } from "../context-file.ts";
 import { badArguments, Exit, ExitCode } from "../exit.ts";
@@ -27,13 +30,5 @@ async function makeCurrent(path: string, name: string): Promise<void> {
   const { parseDocument } = await import("yaml");
   const document = parseDocument(readFileSync(path, "utf8"));
   document.set("current-context", name);
-  const unfinished = openSync(`${path}.new`, "w", 0o600);
-  try {
-    writeFileSync(unfinished, document.toString());
-    // Without this, a power failure after the rename could leave an empty file.
-    fsyncSync(unfinished);
-  } finally {
-    closeSync(unfinished);
-  }
-  renameSync(`${path}.new`, path);
+  await replaceFile(diskForOwner(dirname(path)), dirname(path), basename(path), String(document));
 }

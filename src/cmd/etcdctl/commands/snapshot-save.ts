@@ -1,6 +1,7 @@
 /** `snapshot save`: downloads one member's database to a file, atomically. */
 import { createHash } from "node:crypto";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { Client } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { snapshot } from "../../../client/methods/maintenance.ts";
@@ -9,6 +10,7 @@ import { goStatusText } from "../../../codec/errors/table.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
+import { syncDir } from "../../../lib/runtime/sync-dir.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { loggerTo } from "../log-line.ts";
@@ -56,6 +58,10 @@ async function save(call: CtlCall, client: Client, endpoint: string, path: strin
     const took = formatGoDuration(performance.now() - started);
     logger.info("fetched snapshot", { endpoint, size: humanBytes(size), took, "etcd-version": version });
     await rename(part, path);
+    // etcdctl omits this sync, so it succeeds in a directory that cannot be read or synced.
+    await syncDir(dirname(path)).catch((error: Error) =>
+      logger.warn("failed to sync the snapshot's directory", { path, error: error.message }),
+    );
     logger.info("saved", { path });
     return version;
   } finally {

@@ -1,0 +1,86 @@
+/** Cuts the power just after files outside the data directory were replaced: a snapshot, a context file and a rotated log. */
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { mustExec } from "../../framework/exec.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { WrongDataError } from "../crash/model.ts";
+import { createLossStats, formatLossStats, type LossStats, PowerDisk } from "./power-disk.ts";
+import type { TrialOptions } from "./trial-options.ts";
+
+// Each file has its own directory, so that a sync for one does not save another.
+const snapshotFile = "snapshots/saved.db";
+const contextFile = "config/ctl.yaml";
+const rotatedLog = "logs/etcd-2026-01-02T03-04-05.006.log";
+
+const rotatedText = "a line of the rotated log\n".repeat(1000);
+
+export async function toolTrials(options: TrialOptions): Promise<string> {
+  const { dir, losses } = options;
+  const from = join(dir, "initial");
+  for (const name of ["snapshots", "config", "logs"]) mkdirSync(join(from, name), { recursive: true });
+  writeFileSync(join(from, contextFile), "current-context: old\ncontexts: { old: {}, new: {} }\n");
+  writeFileSync(join(from, rotatedLog), rotatedText);
+
+  const lossStats = createLossStats();
+  for (let trial = 1; trial <= losses; trial++) {
+    const trialDir = join(dir, `${trial}`);
+    mkdirSync(trialDir);
+    await runTrial({ ...options, dir: trialDir }, from, lossStats);
+    rmSync(trialDir, { recursive: true });
+  }
+  return `${losses} power failures; ${formatLossStats(lossStats)}`;
+}
+
+async function runTrial(options: TrialOptions, from: string, lossStats: LossStats): Promise<void> {
+  const { binary, dir } = options;
+  const disk = new PowerDisk({ ...options, from, lossStats });
+  const onDisk = (name: string) => join(dir, "data", name);
+  let snapshot: Buffer;
+
+  try {
+    await disk.on();
+    // The server compresses rotated files when it starts.
+    const flags = [
+      `--log-outputs=${onDisk("logs/etcd.log")}`,
+      "--enable-log-rotation",
+      '--log-rotation-config-json={"compress": true}',
+    ];
+    const server = await ServerProcess.ready({ binary, dir, flags });
+
+    await mustExec(binary, ["ctl", `--endpoints=${server.url}`, "snapshot", "save", onDisk(snapshotFile)]);
+    snapshot = readFileSync(onDisk(snapshotFile));
+    await mustExec(binary, ["ctl", "context", "new"], { env: { ETCDCTL_CONFIG: onDisk(contextFile) } });
+
+    await disk.cutPower(server, { changes: 0, ms: 0 });
+  } finally {
+    await disk.off();
+  }
+
+  checkFiles(disk.left, snapshot);
+}
+
+function checkFiles(dir: string, snapshot: Buffer): void {
+  const read = (name: string) => (existsSync(join(dir, name)) ? readFileSync(join(dir, name)) : undefined);
+
+  if (!read(snapshotFile)?.equals(snapshot)) {
+    throw new WrongDataError(`the saved snapshot is missing or incomplete in ${dir}`);
+  }
+
+  if (!read(contextFile)?.includes("current-context: new")) {
+    throw new WrongDataError(`the change of context was lost in ${dir}`);
+  }
+
+  const log = read(rotatedLog) ?? tryGunzip(read(`${rotatedLog}.gz`));
+  if (log?.toString() !== rotatedText) {
+    throw new WrongDataError(`no complete copy of the rotated log is left in ${dir}`);
+  }
+}
+
+function tryGunzip(bytes: Buffer | undefined): Buffer | undefined {
+  try {
+    return bytes && gunzipSync(bytes);
+  } catch {
+    return undefined;
+  }
+}
