@@ -123,6 +123,8 @@ async function finalizeTakeover({ from: { member }, stores, log }: Takeover): Pr
 async function replaceDatabase(database: string): Promise<string> {
   const guardFile = await writeTempGuardFile(database);
   const preserved = await preserveDatabase(database);
+  // Otherwise, a power failure could keep the rename and lose the only other name of etcd's database.
+  await nodeDisk.syncDir(dirname(database));
   await nodeDisk.rename(guardFile, database);
   await nodeDisk.syncDir(dirname(database));
   return preserved;

@@ -5,7 +5,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
-import { chownTreeToDirOwner } from "../../lib/runtime/dir-owner.ts";
+import { diskForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
@@ -51,12 +51,10 @@ export async function readHistoryRecord(member: string): Promise<HistoryRecord> 
 
 /** Durable when it resolves. An empty record removes the file, which needs no disk space. */
 export async function writeHistoryRecord(member: string, record: HistoryRecord): Promise<void> {
-  const path = join(member, names.historyRecord);
   if (Object.values(record).some(Boolean)) {
-    await replaceFile(nodeDisk, member, names.historyRecord, encodeState(record));
-    chownTreeToDirOwner(member, path);
+    await replaceFile(diskForOwner(member), member, names.historyRecord, encodeState(record));
   } else {
-    await rm(path, { force: true });
+    await rm(join(member, names.historyRecord), { force: true });
     await nodeDisk.syncDir(member);
   }
 }
