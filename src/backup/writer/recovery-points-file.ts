@@ -50,8 +50,12 @@ export class RecoveryPointsFile {
       return [];
     }
     const lines = text.slice(this.#header.length).split("\n").slice(0, -1);
+    const points = lines.flatMap((line) => pointOf(line) ?? []);
     this.#lines = lines.length;
-    return lines.flatMap((line) => pointOf(line) ?? []);
+
+    // The file is not synced, so a power failure can leave half a line. The next point must not be appended to that.
+    if (!text.endsWith("\n")) this.replace(points);
+    return points;
   }
 
   /** Appends `point`. `kept` lists all points still needed, including this one. */
