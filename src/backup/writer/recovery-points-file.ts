@@ -2,9 +2,12 @@
  * Persists a member's recovery points, so that entries not yet backed up keep their timestamps across a
  * restart. Writes are best-effort: a lost line only reduces the precision of point-in-time recovery.
  */
-import { appendFile, readFile, rename, writeFile } from "node:fs/promises";
+import { appendFile, readFile } from "node:fs/promises";
+import { basename, dirname } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
 import type { RecoveryPoint } from "../names.ts";
 
 /** A recovery point with its entry's term, which the log reader uses to verify the entry. */
@@ -17,17 +20,16 @@ const staleLinesMax = 4096;
 export interface TextFile {
   /** Returns an empty string if the file does not exist. */
   read(): Promise<string>;
+  /** Does not sync. */
   append(text: string): Promise<void>;
+  /** Atomic, and durable when it resolves. */
   replace(text: string): Promise<void>;
 }
 
 export const textFileAt = (path: string): TextFile => ({
   read: () => readFile(path, "utf8").catch(() => ""),
   append: (text) => appendFile(path, text, { mode: 0o600 }),
-  async replace(text) {
-    await writeFile(`${path}.tmp`, text, { mode: 0o600 });
-    await rename(`${path}.tmp`, path);
-  },
+  replace: (text) => replaceFile(nodeDisk, dirname(path), basename(path), text),
 });
 
 export class RecoveryPointsFile {
@@ -53,7 +55,7 @@ export class RecoveryPointsFile {
     const points = lines.flatMap((line) => pointOf(line) ?? []);
     this.#lines = lines.length;
 
-    // The file is not synced, so a power failure can leave half a line. The next point must not be appended to that.
+    // Appends are not synced, so a power failure can leave half a line. The next point must not be appended to that.
     if (!text.endsWith("\n")) this.replace(points);
     return points;
   }

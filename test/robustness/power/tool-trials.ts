@@ -1,8 +1,10 @@
-/** Cuts the power just after files outside the data directory were replaced: a snapshot, a context file and a rotated log. */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+/** Cuts the power just after auxiliary files were replaced: a snapshot, a context file, a rotated log and the backup's checkpoint. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
+import { decodeCheckpoint } from "../../../src/backup/checkpoint.ts";
 import { mustExec } from "../../framework/exec.ts";
+import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { createLossStats, formatLossStats, type LossStats, PowerDisk } from "./power-disk.ts";
@@ -12,6 +14,8 @@ import type { TrialOptions } from "./trial-options.ts";
 const snapshotFile = "snapshots/saved.db";
 const contextFile = "config/ctl.yaml";
 const rotatedLog = "logs/etcd-2026-01-02T03-04-05.006.log";
+
+const checkpointFile = "member/backup-checkpoint";
 
 const rotatedText = "a line of the rotated log\n".repeat(1000);
 
@@ -36,21 +40,30 @@ async function runTrial(options: TrialOptions, from: string, lossStats: LossStat
   const { binary, dir } = options;
   const disk = new PowerDisk({ ...options, from, lossStats });
   const onDisk = (name: string) => join(dir, "data", name);
+  const backupDir = join(dir, "backup");
   let snapshot: Buffer;
 
   try {
     await disk.on();
+    mkdirSync(backupDir);
     // The server compresses rotated files when it starts.
     const flags = [
       `--log-outputs=${onDisk("logs/etcd.log")}`,
       "--enable-log-rotation",
       '--log-rotation-config-json={"compress": true}',
+      `--backup-to=${backupDir}`,
     ];
     const server = await ServerProcess.ready({ binary, dir, flags });
 
     await mustExec(binary, ["ctl", `--endpoints=${server.url}`, "snapshot", "save", onDisk(snapshotFile)]);
     snapshot = readFileSync(onDisk(snapshotFile));
     await mustExec(binary, ["ctl", "context", "new"], { env: { ETCDCTL_CONFIG: onDisk(contextFile) } });
+
+    await eventually("the backup has a snapshot", () =>
+      readdirSync(backupDir, { recursive: true, encoding: "utf8" }).some((name) =>
+        name.includes("snapshot-"),
+      ),
+    );
 
     await disk.cutPower(server, { changes: 0, ms: 0 });
   } finally {
@@ -69,6 +82,11 @@ function checkFiles(dir: string, snapshot: Buffer): void {
 
   if (!read(contextFile)?.includes("current-context: new")) {
     throw new WrongDataError(`the change of context was lost in ${dir}`);
+  }
+
+  // Without it, the member would take an empty mount point for its backup target.
+  if (decodeCheckpoint(String(read(checkpointFile))).written === undefined) {
+    throw new WrongDataError(`the checkpoint of the backup was lost in ${dir}`);
   }
 
   const log = read(rotatedLog) ?? tryGunzip(read(`${rotatedLog}.gz`));
