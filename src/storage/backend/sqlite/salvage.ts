@@ -9,6 +9,8 @@ import { noBytes } from "../../../lib/bytes.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { iterateYielding } from "../../../lib/yielding-queue.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
@@ -107,7 +109,7 @@ export class Salvage {
     // Nothing counts as lost until two surveys agree.
     const survey = async () => {
       this.#db.exec("PRAGMA shrink_memory");
-      return { ...this.#readMeta(options), ...this.#survey() };
+      return { ...this.#readMeta(options), ...(await this.#survey()) };
     };
     const found = await confirmStoreRead(this.#file, survey, (found) =>
       [
@@ -157,15 +159,16 @@ export class Salvage {
     };
   }
 
-  /** Compares `log` with `cur`. */
-  #survey() {
+  /** Compares `log` with `cur`. It yields to the event loop, or a watchdog would end the repair of a large database. */
+  async #survey() {
     /** The seq of the latest row of each key with intact metadata, until `cur` confirms it. */
     const unconfirmed = new Map<BinaryKey, number>();
     const lost = new Set<number>();
     const superseded = new Set<number>();
     const corruptValues = new Map<BinaryKey, LogRow[]>();
     let [intactRows, intactValues] = [0, 0];
-    for (const row of this.#logRows((seq) => lost.add(seq))) {
+    const logRows = this.#logRows((seq) => lost.add(seq));
+    for await (const row of iterateYielding(logRows, systemClock)) {
       const key = toBinaryKey(row.key);
       unconfirmed.set(key, row.seq);
       intactRows++;
@@ -179,7 +182,8 @@ export class Salvage {
       isIndexIntact = false;
     };
     for (const table of headTableNames) {
-      for (const row of this.#keyTableRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
+      const keyRows = this.#keyTableRows(table, [...unconfirmed.keys()].sort(), onCorrupt);
+      for await (const row of iterateYielding(keyRows, systemClock)) {
         const key = toBinaryKey(row.key);
         const latest = unconfirmed.get(key) ?? 0;
         if (row.seq > latest) replacements.push(row);
