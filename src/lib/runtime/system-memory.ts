@@ -1,6 +1,7 @@
 /** The memory that the operating system allows this process. */
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
+import { unescapeMountField } from "./mounts.ts";
 
 export interface SystemMemory {
   readonly bytes: number;
@@ -45,12 +46,7 @@ export function cgroupLimitBytes(read: (path: string) => string): number {
 
 /** Returns the directories of `cgroup` and of its ancestors within a mount, which may show only a subtree. */
 function directoriesOf(cgroup: string, mount: string): string[] {
-  const [root = "", mountPoint = ""] = mount
-    .split(" ")
-    .slice(3, 5)
-    .map((path) =>
-      path.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8))),
-    );
+  const [root = "", mountPoint = ""] = mount.split(" ").slice(3, 5).map(unescapeMountField);
   const prefix = root === "/" ? root : `${root}/`;
   if (!`${cgroup}/`.startsWith(prefix)) return [];
   const directories = [mountPoint];
