@@ -3,6 +3,7 @@ import { lstatSync } from "node:fs";
 import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../lib/runtime/disk.ts";
+import { requireDisks } from "../lib/runtime/mounts.ts";
 import { NewFile } from "../lib/runtime/new-file.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { type OpenDir, openDirNoFollow, openNoFollow, unpinned, withoutPins } from "./no-follow.ts";
@@ -151,6 +152,7 @@ export class DirectoryTarget implements BackupTarget {
 
   /** Opens the directory for incomplete files: the common one, or a per-user one if that is not writable or is a link. */
   async #openUnfinishedDir(): Promise<OpenDir> {
+    await requireDisks([this.#dir]);
     await makeSharedDir(this.#dir);
     let common: OpenDir | undefined;
     try {
