@@ -35,7 +35,8 @@ export const initCommands: readonly Command[] = [
     use: "init [NAME=HOST[:PORT]]...",
     short: "Configures the first host of a cluster with TLS and authentication",
     long: `Generates a cluster secret, writes this host's configuration and a context for "etclite ctl", and prints the join token
-for the other hosts. It contacts no server and overwrites no file.
+for the other hosts. It contacts no server and overwrites no configuration. If the systemd service needs access to a
+directory or port, it also writes a drop-in for the unit.
 
 List all members, or none for a single device that serves only localhost. PORT is the client port (default 2379), and the
 peer port is the next one.`,

@@ -1,11 +1,11 @@
 /** Writes one member's files. `init` and `join` differ only in where the setup comes from. */
-import { spawnSync } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
 import { chmod, open, readFile, rm } from "node:fs/promises";
 import { hostname, networkInterfaces } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseDocument, stringify } from "yaml";
+import type { Config } from "../../config/config.ts";
 import { loadConfig } from "../../config/load.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { replaceFile } from "../../lib/disk.ts";
@@ -16,9 +16,13 @@ import { contextPath } from "../etcdctl/context-file.ts";
 import { processIo } from "../etcdctl/io.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { type ClusterSetup, carriedFiles } from "./join-token.ts";
-
-/** As in deploy/systemd/etclite.service. */
-const service = { configFile: "/etc/etclite/etclite.yml", dataDir: "/var/lib/etclite/data", user: "etclite" };
+import {
+  grantServiceAccess,
+  isUnitInstalled,
+  planServiceAccess,
+  service,
+  serviceUserId,
+} from "./service-access.ts";
 
 interface Member {
   readonly name: string;
@@ -73,20 +77,10 @@ export async function configureHost({ settings, files }: ClusterSetup, call: Com
     defaultHost: () => undefined,
   });
   if (loaded.kind === "invalid") throw new Error(String(loaded.notices.at(-1)?.fields?.["error"]));
+  if (loaded.kind !== "config") throw new Error(`cannot load the new configuration: ${loaded.kind}`);
   // The configuration is last, so that it exists only if the set is complete.
   const all = [...carried, { name: basename(configFile), text }];
-  try {
-    if (!existsSync(configFile)) await requireNoData(dataDir);
-    await createFiles(
-      dir,
-      all,
-      "choose a --config-file in another directory",
-      isService ? serviceUserId() : undefined,
-    );
-  } catch (error) {
-    if ((error as { code?: string }).code !== "EACCES") throw error;
-    throw new Error(`${messageOf(error)}: run this as root, or choose another --config-file`);
-  }
+  const notes = await writeMember(configFile, loaded.config, all);
   output.err(`Configured ${local.name}: wrote ${all.map(({ name }) => name).join(", ")} to ${dir}.\n`);
   const context = {
     endpoints: members.map(clientUrlOf).join(),
@@ -99,12 +93,27 @@ export async function configureHost({ settings, files }: ClusterSetup, call: Com
   const start = isService
     ? `systemctl start ${members.length > 1 ? "--no-block " : ""}etclite`
     : `etclite --config-file ${configFile}`;
-  const backup = String(settings["backup-to"]);
-  if (isService && backup.startsWith("/") && !backup.startsWith(`${dirname(service.dataDir)}/`))
-    output.err(
-      `Create ${backup} for the user ${service.user}, and add ReadWritePaths=${backup} under [Service] with: systemctl edit etclite\n`,
-    );
-  output.err(`${note}\nStart the member with: ${start}\n`);
+  output.err([...notes, note, `Start the member with: ${start}\n`].join("\n"));
+}
+
+/** Writes `files` beside `configFile`, and prepares the service if that is its file. Resolves with lines for the user. */
+async function writeMember(configFile: string, config: Config, files: readonly NewFile[]): Promise<string[]> {
+  const isService = configFile === service.configFile;
+  try {
+    if (!existsSync(configFile)) await requireNoData(config.dataDir);
+
+    const access = isService && isUnitInstalled() ? await planServiceAccess(config) : undefined;
+    const remedy = "choose a --config-file in another directory";
+    // The drop-in of a configured member must stay, and a refusal must leave no configuration that would block the next attempt.
+    await requireSameOrMissing(dirname(configFile), files, remedy);
+    const notes = access === undefined ? [] : await grantServiceAccess(access);
+
+    await createFiles(dirname(configFile), files, remedy, isService ? serviceUserId() : undefined);
+    return notes;
+  } catch (error) {
+    if ((error as { code?: string }).code !== "EACCES") throw error;
+    throw new Error(`${messageOf(error)}: run this as root, or choose another --config-file`);
+  }
 }
 
 const clientUrlOf = ({ host, peerPort }: Member): string => `https://${host}:${peerPort - 1}`;
@@ -153,9 +162,21 @@ async function requireNoData(dataDir: string): Promise<void> {
   );
 }
 
-function serviceUserId(): number | undefined {
-  const { status, stdout } = spawnSync("id", ["-u", service.user], { encoding: "utf8" });
-  return status === 0 && process.getuid?.() === 0 ? Number(stdout) : undefined;
+/** Resolves with the files that exist. @throws Error that ends with `remedy` if one has other contents. */
+async function requireSameOrMissing(
+  dir: string,
+  files: readonly NewFile[],
+  remedy: string,
+): Promise<NewFile[]> {
+  const existing = files.filter(({ name }) => existsSync(join(dir, name)));
+  const others: string[] = [];
+  for (const { name, text } of existing)
+    if ((await readFile(join(dir, name), "utf8")) !== text) others.push(join(dir, name));
+  if (others.length > 0)
+    throw new Error(
+      `refusing to overwrite ${others.join(", ")}: move aside what is no longer in use, or ${remedy}`,
+    );
+  return existing;
 }
 
 /**
@@ -168,14 +189,7 @@ export async function createFiles(
   remedy: string,
   ownerId?: number,
 ): Promise<void> {
-  const existing = files.filter(({ name }) => existsSync(join(dir, name)));
-  const others: string[] = [];
-  for (const { name, text } of existing)
-    if ((await readFile(join(dir, name), "utf8")) !== text) others.push(join(dir, name));
-  if (others.length > 0)
-    throw new Error(
-      `refusing to overwrite ${others.join(", ")}: move aside what is no longer in use, or ${remedy}`,
-    );
+  const existing = await requireSameOrMissing(dir, files, remedy);
   const isNew = !existsSync(dir);
   await nodeDisk.makeDir(dir);
   if (isNew) await chmod(dir, 0o755);
