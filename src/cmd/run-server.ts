@@ -12,12 +12,13 @@ import {
 import { loadConfig } from "../config/load.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf } from "../lib/caught.ts";
-import { createLogger, type Logger } from "../lib/logger.ts";
+import { createLogger, type Logger, withStatus } from "../lib/logger.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
+import { openSystemdService } from "../lib/runtime/systemd-service.ts";
 import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { banner, consoleUrl } from "./banner.ts";
-import { untilStopped } from "./until-stopped.ts";
+import { type Stop, untilStopped } from "./until-stopped.ts";
 
 const localZone = await openLocalZone();
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
@@ -88,7 +89,15 @@ async function start(
   // Flush buffered lines if the process exits abruptly.
   process.once("exit", () => output.flushSync());
   announce(logger, args, notices);
-  const status = await serve(config, logger, async (clientPorts) => {
+
+  // If the event loop ran empty, status 0 would look like a removal, and systemd would not restart the member.
+  process.exitCode = 1;
+  const service = openSystemdService(logger);
+  const stop = untilStopped(logger);
+  stop.signal.addEventListener("abort", () => service?.stopping());
+  const memberLogger = service === undefined ? logger : withStatus(logger, service);
+  const status = await serve(config, memberLogger, stop, async (clientPorts) => {
+    service?.serving();
     if (!showsUrls) return;
     if (isatty(2)) {
       await output.flush();
@@ -99,6 +108,8 @@ async function start(
     if (url !== undefined) logger.info("serving web console", { url });
   });
   await output.close();
+
+  if (service !== undefined && status === 0) await stop.raiseAgain();
   return status;
 }
 
@@ -106,10 +117,10 @@ async function start(
 async function serve(
   config: Config,
   logger: Logger,
+  stop: Stop,
   onReady: (clientPorts: readonly number[]) => void,
 ): Promise<number> {
   const { runMember } = await import("../embed/run-member.ts");
-  const stop = untilStopped(logger);
   try {
     await runMember({ config, logger, signal: stop.signal, onReady, onFatal: stop.fatal });
     return stop.signal.aborted ? await stop.requested : 0;

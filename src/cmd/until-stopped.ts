@@ -1,4 +1,5 @@
 /** Turns signals and fatal errors into a shutdown request. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../lib/logger.ts";
 
 export interface Stop {
@@ -8,6 +9,11 @@ export interface Stop {
   readonly signal: AbortSignal;
   /** Logs the error and requests shutdown with exit status 1. */
   readonly fatal: (error: Error) => void;
+  /**
+   * Ends the process with the signal that requested the shutdown, as etcd does. A supervisor can then distinguish a member that was
+   * killed from one that was removed, which exits with status 0. Resolves if there was no signal, or if it has no effect, as for PID 1.
+   */
+  readonly raiseAgain: () => Promise<void>;
 }
 
 /** Go's signal descriptions, as they appear in etcd's log. */
@@ -19,6 +25,9 @@ const signalDescriptions: Readonly<Record<string, string>> = { SIGTERM: "termina
  */
 const duplicateSignalWindowMs = 250;
 
+/** Another thread may receive the signal, so it need not act before `kill` returns. */
+const signalDeliveryMs = 100;
+
 export function untilStopped(logger: Logger): Stop {
   const { promise: requested, resolve } = Promise.withResolvers<number>();
   const stopping = new AbortController();
@@ -26,14 +35,14 @@ export function untilStopped(logger: Logger): Stop {
     resolve(status);
     stopping.abort();
   };
-  let firstMs: number | undefined;
+  let first: { readonly signal: NodeJS.Signals; readonly atMs: number } | undefined;
   const onSignal = (signal: NodeJS.Signals) => {
-    if (firstMs !== undefined) {
+    if (first !== undefined) {
       // A second signal forces an immediate exit.
-      if (performance.now() - firstMs > duplicateSignalWindowMs) process.exit(1);
+      if (performance.now() - first.atMs > duplicateSignalWindowMs) process.exit(1);
       return;
     }
-    firstMs = performance.now();
+    first = { signal, atMs: performance.now() };
     logger.warn("received signal; shutting down", { signal: signalDescriptions[signal] ?? signal });
     end(0);
   };
@@ -45,6 +54,12 @@ export function untilStopped(logger: Logger): Stop {
     fatal: (error) => {
       logger.fatal("fatal error; stopping the server", { error: error.message });
       end(1);
+    },
+    raiseAgain: async () => {
+      if (first === undefined) return;
+      process.removeAllListeners(first.signal);
+      process.kill(process.pid, first.signal);
+      await sleep(signalDeliveryMs);
     },
   };
 }

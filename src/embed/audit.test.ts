@@ -17,7 +17,7 @@ const call = { path: "/etcdserverpb.KV/Put", peer: { address: "10.0.0.7:4711" },
 
 async function open(...args: string[]) {
   const metrics = new Metrics();
-  const { log, close } = openAudit((await loadValid({ args })).config, metrics)!;
+  const { log, close } = (await openAudit((await loadValid({ args })).config, metrics))!;
   /** Writes `count` lines of about 1 KB each. */
   const write = (count: number) => {
     for (let i = 0; i < count; i++)
@@ -30,7 +30,7 @@ async function open(...args: string[]) {
 
 describe("the file of --audit-log", () => {
   it("is not created without the flag", async () => {
-    assert.equal(openAudit((await loadValid({})).config, new Metrics()), undefined);
+    assert.equal(await openAudit((await loadValid({})).config, new Metrics()), undefined);
   });
 
   it("records the number of dropped lines", async () => {
@@ -94,7 +94,7 @@ describe("the file of --audit-log", () => {
   it("is named in the error if it cannot be opened", async () => {
     const { config } = await loadValid({ args: [`--audit-log=${dir}`] });
     const wrong = () => openAudit(config, new Metrics());
-    assert.throws(
+    await assert.rejects(
       wrong,
       (error) => error instanceof ConfigError && /--audit-log: .*is a directory/.test(error.message),
     );

@@ -1,15 +1,17 @@
 /** `--audit-log`: the file of changes, the file of denials, and their metrics. */
 import { readFileSync, statSync } from "node:fs";
-import { extname } from "node:path";
+import { dirname, extname } from "node:path";
 import { type Config, ConfigError } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
+import { findMissingDisk, requireDisks } from "../lib/runtime/mounts.ts";
 import type { LogRotation } from "../lib/runtime/rotating-file.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { AuditLog } from "../server/audit/audit-log.ts";
-import { parseRecord } from "../server/audit/timelines.ts";
+import { parseRecord, unknownStart } from "../server/audit/timelines.ts";
 import { auditLinesAt } from "./audit-lines.ts";
+import { type AuditOutput, DeferredOutput } from "./deferred-output.ts";
 
 /**
  * Any client that can reach the port can cause denials, so their disk usage is capped regardless of the
@@ -37,14 +39,14 @@ export function denialPathOf(path: string): string {
 }
 
 /**
- * Opens the audit log, or returns undefined if `--audit-log` is not set.
+ * Opens the audit log, or resolves with undefined if `--audit-log` is not set. While its disk is not mounted, records are dropped.
  * @throws ConfigError if a file cannot be opened.
  */
-export function openAudit(
+export async function openAudit(
   config: Config,
   metrics: Metrics,
   { problems }: Pick<Logger, "problems"> = {},
-): OpenAudit | undefined {
+): Promise<OpenAudit | undefined> {
   const path = config.auditLog.replace(/^file:\/\//, "");
   if (path === "") return undefined;
   const rotation = {
@@ -54,10 +56,26 @@ export function openAudit(
     localTime: false,
     compress: false,
   };
-  const changes = openOutput(path, (lines) => log.dropped(lines), rotation);
-  const isFile = !/^(stdout|stderr)$|^\/(dev\/(std|fd\/)|proc\/)/.test(path) && statSync(path).isFile();
+  const isStream = /^(stdout|stderr)$|^\/(dev\/(std|fd\/)|proc\/)/.test(path);
+  const missing = isStream ? undefined : await findMissingDisk([dirname(path)]);
+  /** Set if a timeline has started while the file that must be rotated for it was out of reach. */
+  let hasMissedTimeline = false;
+  const open = (file: string, onDropped: (lines: number) => void, limits: LogRotation): AuditOutput => {
+    if (missing === undefined) return openOutput(file, onDropped, limits);
+    return new DeferredOutput({
+      cause: missing,
+      open: () => requireDisks([dirname(file)]).then(() => openOutput(file, onDropped, limits)),
+      onOpen(lines) {
+        if (file === path && hasMissedTimeline) log.timelineStarts(unknownStart);
+        if (lines > 0) onDropped(lines);
+      },
+    });
+  };
+
+  const changes = open(path, (lines) => log.dropped(lines), rotation);
+  const isFile = missing !== undefined || (!isStream && statSync(path).isFile());
   const denials = isFile
-    ? openOutput(denialPathOf(path), (lines) => log.droppedDenials(lines), {
+    ? open(denialPathOf(path), (lines) => log.droppedDenials(lines), {
         ...rotation,
         maxBytes: Math.min(rotation.maxBytes, denialFileBytesMax),
         maxBackups: Math.min(rotation.maxBackups || denialBackupsMax, denialBackupsMax),
@@ -68,25 +86,38 @@ export function openAudit(
     writeDenial: (line) => denials.write(line, false),
     wallMs: () => systemClock.wallMs(),
     linesAt: async (revisions) => (isFile ? auditLinesAt(path, revisions) : []),
-    startFile: (revision) => (isFile ? startFile(path, changes, revision) : revision > 1),
+    startFile(revision) {
+      hasMissedTimeline = problemOf(changes) !== undefined;
+      return isFile ? startFile(path, changes, revision) : revision > 1;
+    },
   });
+
+  registerAuditMetrics(metrics, log, [changes, denials]);
+  problems?.observeCount("audit-log", () => changes.droppedLines, "drops audit records");
+  problems?.observe(() => [
+    { kind: "audit-log", subject: path, text: problemOf(changes), remedy: "mount the disk of the audit log" },
+  ]);
+  return { log, close: async () => void (await Promise.all([denials.close(), changes.close()])) };
+}
+
+const problemOf = (output: AuditOutput) => (output instanceof DeferredOutput ? output.problem : undefined);
+
+function registerAuditMetrics(metrics: Metrics, log: AuditLog, outputs: readonly DenialOutput[]): void {
   metrics.observed(
     "counter",
     "etclite_audit_log_lines_total",
     "Total number of audit log lines, including dropped lines.",
     () => log.lines,
   );
-  problems?.observeCount("audit-log", () => changes.droppedLines, "drops audit records");
   metrics.observed(
     "counter",
     "etclite_audit_log_dropped_lines_total",
     "Total number of audit log lines dropped because the disk was full or too slow.",
-    () => changes.droppedLines + denials.droppedLines,
+    () => outputs.reduce((sum, output) => sum + output.droppedLines, 0),
   );
-  return { log, close: async () => void (await Promise.all([denials.close(), changes.close()])) };
 }
 
-function openOutput(path: string, onDropped: (lines: number) => void, rotation: LogRotation): LogOutput {
+function openOutput(path: string, onDropped: (lines: number) => void, rotation: LogRotation): AuditOutput {
   try {
     return openLogOutput([path], onDropped, rotation);
   } catch (error) {
@@ -95,7 +126,7 @@ function openOutput(path: string, onDropped: (lines: number) => void, rotation: 
 }
 
 /** See `AuditLogOptions.startFile`. */
-function startFile(path: string, output: LogOutput, revision: number): boolean {
+function startFile(path: string, output: AuditOutput, revision: number): boolean {
   const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   if (size === 0) return revision > 1;
   // A member that keeps restarting before its first election must not rotate its history away.
@@ -106,7 +137,7 @@ function startFile(path: string, output: LogOutput, revision: number): boolean {
 }
 
 /** Rate-limits denial records on a stream such as stdout, whose retention is outside the server's control. */
-function rateLimited(output: LogOutput): DenialOutput {
+function rateLimited(output: AuditOutput): DenialOutput {
   let second = 0;
   let written = 0;
   const limited = {

@@ -54,6 +54,7 @@ const ownCluster = ({ name, initialAdvertisePeerUrls }: Config): string =>
 
 async function discover(config: Config, own: InitialCluster, logger: Logger): Promise<InitialCluster> {
   logger.info("Bootstrapping cluster using v3 discovery.");
+  logger.status?.waiting("waiting for the discovery service and the other initial members");
   const token = clusterTokenOf(config);
   const peerUrls = [...own.values()].flat().map(({ href }) => href);
   const client = await connect(config);

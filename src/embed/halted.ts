@@ -28,6 +28,7 @@ export async function serveHalted(
 ): Promise<void> {
   const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
   logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
+  logger.status?.halted(`halted by corruption: ${remedy}`);
   // Unavailable makes clients try another endpoint. The cause is omitted because it may contain a key, and
   // clients are not authenticated here.
   const error = new EtcdError(

@@ -5,6 +5,7 @@ import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
 import { DirInUseError } from "../lib/runtime/dir-lock.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
+import { whileWorking } from "../lib/service-status.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import { dirsOf } from "../server/datadir/layout.ts";
@@ -96,7 +97,8 @@ async function repairOrRestore(
     throw new Error(`the disk of ${found.log} or ${found.stores} may not be mounted`);
   try {
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, undefined);
-    const repair = () => repairDataDir(locked, { accepts: keepsEveryKey, acceptsMissingWal: true });
+    const options = { accepts: keepsEveryKey, acceptsMissingWal: true };
+    const repair = () => whileWorking(logger, "repairing the database", () => repairDataDir(locked, options));
     const { quarantine, revision, walLoss } = await whileStarting(config, logger, repair).finally(
       locked.release,
     );

@@ -16,6 +16,7 @@ import { nodeDisk } from "../lib/runtime/disk.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { systemMemory } from "../lib/runtime/system-memory.ts";
+import { whileWorking } from "../lib/service-status.ts";
 import type { ReplicatedLog } from "../replication/log.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
@@ -34,6 +35,7 @@ import { createServerMetrics } from "../state/metrics/server-metrics.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
 import type { Redirect } from "../transport/http1/dial.ts";
 import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
+import type { OpenAudit } from "./audit.ts";
 import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { AutomaticRestore, Backups } from "./backups.ts";
@@ -216,10 +218,9 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const rootPassword = await readRootPassword(config);
   const backups =
     config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config, logger);
-  await defragmentIfAboveThreshold(config, logger, data);
+  await whileWorking(logger, "defragmenting", () => defragmentIfAboveThreshold(config, logger, data));
 
-  const audit =
-    config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics, logger);
+  const audit = await openAuditIfSet(startup);
   shutdown.defer(() => audit?.close());
   const tracer = await startTracing(config, logger);
   shutdown.defer(() => tracer?.stop());
@@ -253,6 +254,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer(() => witnessOf(server)?.prepareToStop());
 
   const start = async () => {
+    logger.status?.waiting(startup.shared ? "waiting for the shared log" : "waiting for a quorum");
     await server.start();
     await server.log.joined;
     if (config.enableAuthorization) {
@@ -277,6 +279,11 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     stop: () => shutdown.run(shutdownGraceMs),
     abort: () => shutdown.run(0),
   };
+}
+
+async function openAuditIfSet({ config, metrics, logger }: Startup): Promise<OpenAudit | undefined> {
+  if (config.auditLog === "") return undefined;
+  return (await import("./audit.ts")).openAudit(config, metrics, logger);
 }
 
 /** Creates the server and the store of its witness, and registers their stop steps. */

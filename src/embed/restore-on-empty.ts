@@ -10,6 +10,7 @@ import { aborted } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { lockDir } from "../lib/runtime/dir-lock.ts";
 import { exists } from "../lib/runtime/exists.ts";
+import { requireDisks } from "../lib/runtime/mounts.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import {
   type RestoreControl,
@@ -18,7 +19,7 @@ import {
 } from "../replication/raft/auto/supervise-restore.ts";
 import type { ReplacedData, StaleDataError } from "../server/datadir/history-record.ts";
 import { type Inventory, takeInventory } from "../server/datadir/inventory.ts";
-import { dirsOf, type MemberDirs } from "../server/datadir/layout.ts";
+import { dirsOf, type MemberDirs, mountableDirsOf } from "../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { planCatchUp } from "../server/datadir/plan-start.ts";
 import { checkReplaceable, setMemberAside } from "../server/datadir/quarantine.ts";
@@ -91,6 +92,7 @@ export class MemberRestorer implements Restorer {
     const { config, logger, signal } = this.#host;
     const target = await this.#open();
     logger.at("bootstrap").info("checking whether the backup target is empty", { target: config.backupTo });
+    logger.status?.waiting("waiting for the backup target");
     const listing = this.#isEmpty(target).catch(() => false);
     return (await Promise.race([listing, ...(signal ? [aborted(signal)] : [])])) === true;
   }
@@ -147,6 +149,8 @@ export class MemberRestorer implements Restorer {
 
   async #isNeeded(target: BackupTarget, replacement: Replacement | undefined): Promise<boolean> {
     if (replacement?.refusal !== undefined) throw new Error(replacement.refusal);
+    // No file is open, so the disk may have been unmounted since the start.
+    await requireDisks(mountableDirsOf(this.#dirs));
     if (replacement === undefined && (await this.#isEmpty(target))) return false;
     await checkReplaceable(await takeInventory(this.#dirs), this.#dirs);
     if (backupOnEmptyOf(this.#host.config) === "restore") return true;
@@ -161,7 +165,9 @@ export class MemberRestorer implements Restorer {
 
   async #isEmpty(target: BackupTarget): Promise<boolean> {
     const { backupOnEmpty, backupTo } = this.#host.config;
-    if (backupOnEmpty !== "default" && !backupTo.includes("://") && !(await exists(backupTo)))
+    const isDirectory = !backupTo.includes("://");
+    if (isDirectory) await requireDisks([backupTo]);
+    if (backupOnEmpty !== "default" && isDirectory && !(await exists(backupTo)))
       throw new Error(`${backupTo} does not exist: mount its file system, or create it for a new cluster`);
     return (await loadRestore()).isTargetEmpty(target);
   }

@@ -1,4 +1,4 @@
-/** Runs a member as this process's service: systemd notification, replacing lost data, and halting on corruption. */
+/** Runs a member as this process's service: waiting for its disks, replacing lost data, and halting on corruption. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
@@ -9,7 +9,6 @@ import { Metrics } from "../lib/metrics.ts";
 import { exists } from "../lib/runtime/exists.ts";
 import { disableJit } from "../lib/runtime/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
-import { reportToSystemd } from "../lib/runtime/notify-systemd.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
@@ -20,6 +19,7 @@ import type { Healer } from "./heal.ts";
 import { probePorts } from "./listen.ts";
 import { createRestorer, type RunningMember, startMember } from "./member.ts";
 import { memoryBudgetOf } from "./settings.ts";
+import { waitForDisks } from "./wait-for-disks.ts";
 
 /** The disk may recover, so a halted member starts again after a delay that doubles between these limits. */
 const [restartMsMin, restartMsMax] = [10_000, 3_600_000];
@@ -40,7 +40,10 @@ export interface RunOptions {
  * @throws ConfigError or a system error if the member cannot start.
  */
 export async function runMember(options: RunOptions): Promise<void> {
-  const { config } = options;
+  const { config, logger, signal } = options;
+  await waitForDisks(config, logger, signal);
+  if (signal.aborted) return;
+
   await probePorts(config);
   const budget = memoryBudgetOf(config);
   if (!budget.mayCompile) disableJit();
@@ -67,8 +70,8 @@ async function runUntilStopped(options: RunOptions): Promise<void> {
       member = await startMember({ config, logger, peers: true, signal, restartCause, ...lasting });
       const wasReady = await supervise(member, options, stopRequested, healer);
       if (wasReady || member.failure() || !member.hadWal || !mayRevalidate) return;
-      // Unless it is shutting down, the member was removed, and no peer said so when it validated its data. They respond now.
-      // Only one more start is made, because peers without `auto` never say so.
+      // Unless it is shutting down, the member was removed, and no peer reported that when it validated its data. They respond now.
+      // Only one more start is made, because peers without `auto` never report a removal.
       mayRevalidate = false;
       restartCause = undefined;
     } catch (error) {
@@ -87,8 +90,6 @@ async function runUntilStopped(options: RunOptions): Promise<void> {
       else logger.warn("failed to start the halted member", { error: (error as Error).message });
       if (systemClock.monotonicMs() - startMs > restartMsMax) delayMs = restartMsMin;
       const { serveHalted } = await import("./halted.ts");
-      // systemd restarts a unit that does not report readiness in time.
-      reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
       await serveHalted(options, haltCause, untilRestart(healer ? undefined : haltCause, delayMs, signal));
       delayMs = Math.min(2 * delayMs, restartMsMax);
     }
@@ -127,7 +128,7 @@ const isRecoverableError = (config: Config, error: unknown): error is Error =>
  */
 async function supervise(
   member: RunningMember,
-  { config, logger, signal, onReady, onFatal }: RunOptions,
+  { config, logger, onReady, onFatal }: RunOptions,
   stopRequested: Promise<void>,
   healer: Healer | undefined,
 ): Promise<boolean> {
@@ -144,12 +145,9 @@ async function supervise(
   try {
     if (await isReady) {
       logger.info("ready to serve client requests");
-      reportToSystemd(logger, "READY=1");
       onReady(member.clientPorts);
     }
-    // After an error or an early removal the process may continue, halted or with new data.
-    if ((await ended) === undefined && (signal.aborted || (await isReady)))
-      reportToSystemd(logger, "STOPPING=1");
+    await ended;
   } finally {
     await member.stop().finally(() => watch?.stop());
   }

@@ -73,6 +73,7 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
     const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
     // A member that restarts within its process may have no marker.
     const mayCreate = config.initialClusterState === "new" && options.restartCause === undefined;
+    logger.status?.waiting("waiting for the shared log");
     const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics, mayCreate });
     const found = { store, bulkStore, clusterId, marker, sharedMetrics };
     const start = await prepareData(options, found).catch((error: Error) => {

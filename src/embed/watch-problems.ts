@@ -1,6 +1,7 @@
 /** Lists the problems that follow from the server's state, and exports the whole list. Other components add theirs through the logger. */
 import { AlarmType } from "../codec/gen/services.ts";
 import type { MemberId } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import type { Fault, Problem, Problems } from "../lib/problems.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
@@ -12,6 +13,7 @@ const pollIntervalMs = 5_000;
 
 export interface Watched {
   readonly server: EtcdServer;
+  readonly logger: Logger;
   readonly metrics: Metrics;
   readonly monitor: { readonly splitBrain: string | undefined } | undefined;
   readonly data: Pick<DataDir, "diskMonitor">;
@@ -20,7 +22,10 @@ export interface Watched {
 export function watchProblems(problems: Problems, watched: Watched): { stop(): void } {
   problems.observe(() => faultsOf(watched));
   registerProblemMetric(watched.metrics, () => problems.list());
-  const timer = setInterval(() => problems.list(), pollIntervalMs);
+  const timer = setInterval(() => {
+    const [first] = problems.list();
+    watched.logger.status?.problem(first?.text);
+  }, pollIntervalMs);
   return { stop: () => clearInterval(timer) };
 }
 

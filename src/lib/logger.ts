@@ -7,6 +7,7 @@
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 import type { Problems } from "./problems.ts";
+import type { ServiceStatus } from "./service-status.ts";
 
 export type { LogFields, LogValue } from "./log-encoding.ts";
 
@@ -41,7 +42,9 @@ export type Component =
 
 export interface Logger {
   /** Set in a running member. Code that logs a lasting fault also lists it here, and removes it when it ends. */
-  readonly problems?: Problems;
+  readonly problems?: Problems | undefined;
+  /** Set under a service manager. Code that makes a start wait also reports the reason here. */
+  readonly status?: ServiceStatus | undefined;
   /** Whether this level is logged. Check it before computing expensive fields. */
   enabled(level: LogLevel): boolean;
   debug(message: string, fields?: LogFields): void;
@@ -171,14 +174,21 @@ export const silentLogger: Logger = {
 };
 
 /** Returns a logger that carries `problems`, as do all loggers that derive from it. */
-export const withProblems = (logger: Logger, problems: Problems): Logger => ({
-  problems,
+export const withProblems = (logger: Logger, problems: Problems): Logger =>
+  carrying(logger, { problems, status: logger.status });
+
+/** Returns a logger that carries `status`, as do all loggers that derive from it. */
+export const withStatus = (logger: Logger, status: ServiceStatus): Logger =>
+  carrying(logger, { problems: logger.problems, status });
+
+const carrying = (logger: Logger, carried: Pick<Logger, "problems" | "status">): Logger => ({
+  ...carried,
   enabled: logger.enabled.bind(logger),
   debug: logger.debug.bind(logger),
   info: logger.info.bind(logger),
   warn: logger.warn.bind(logger),
   error: logger.error.bind(logger),
   fatal: logger.fatal.bind(logger),
-  at: (caller) => withProblems(logger.at(caller), problems),
-  named: (name) => withProblems(logger.named(name), problems),
+  at: (caller) => carrying(logger.at(caller), carried),
+  named: (name) => carrying(logger.named(name), carried),
 });

@@ -4,7 +4,6 @@
  * FFI and runs `systemd-notify` instead, which requires `NotifyAccess=all` in the unit.
  */
 
-import type { Logger } from "../logger.ts";
 import { childProcess } from "./lazy-builtins.ts";
 import { openLibc } from "./libc.ts";
 
@@ -14,38 +13,50 @@ const sockDgram = 2;
 const sockCloexec = 0o2000000;
 /** No SIGPIPE (Linux). */
 const msgNosignal = 0x4000;
+/** Fail instead of blocking the event loop while the queue of a busy systemd is full (Linux). */
+const msgDontwait = 0x40;
 /** sizeof(sockaddr_un.sun_path) on Linux. */
 const pathBytesMax = 108;
 
-/** Sends `state` in the background, and logs a failure. */
-export function reportToSystemd(logger: Logger, state: string): void {
-  notifySystemd(state).catch((error: Error) =>
-    logger.warn("failed to notify systemd", { state, error: error.message }),
-  );
-}
+const openSockets = () =>
+  openLibc({
+    socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
+    sendto: { parameters: ["i32", "buffer", "u64", "i32", "buffer", "u32"], result: "i64" },
+    close: { parameters: ["i32"], result: "i32" },
+  });
+/** Opened once, because the runtimes never free a binding. */
+let sockets: ReturnType<typeof openSockets> | undefined;
+
+/** Returns the address at which systemd expects notifications, if it does. */
+export const notifySocketOf = (env: NodeJS.ProcessEnv): string | undefined =>
+  (process.platform === "linux" && env["NOTIFY_SOCKET"]) || undefined;
 
 /**
  * Sends `state`, such as `READY=1`. Resolves to false if the process is not running under systemd's notify
  * protocol. Rejects if sending fails.
  */
 export async function notifySystemd(state: string): Promise<boolean> {
-  const path = process.env["NOTIFY_SOCKET"];
-  if (path === undefined || path === "" || process.platform !== "linux") return false;
+  const path = notifySocketOf(process.env);
+  if (path === undefined) return false;
   if (!/^[/@]./.test(path))
     throw new Error(`NOTIFY_SOCKET is ${path}: expected a path or an abstract name (@…)`);
-  const libc = await openLibc({
-    socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
-    sendto: { parameters: ["i32", "buffer", "u64", "i32", "buffer", "u32"], result: "i64" },
-    close: { parameters: ["i32"], result: "i32" },
-  });
+  sockets ??= openSockets();
+  const libc = await sockets;
   if (!libc) return runSystemdNotify(state);
   const address = unixAddress(path);
   const message = new TextEncoder().encode(state);
   const socket = libc.socket(afUnix, sockDgram | sockCloexec, 0);
   if (socket < 0) throw new Error("cannot create a socket to notify systemd");
-  const sent = libc.sendto(socket, message, message.length, msgNosignal, address, address.length);
+  const sent = libc.sendto(
+    socket,
+    message,
+    message.length,
+    msgNosignal | msgDontwait,
+    address,
+    address.length,
+  );
   libc.close(socket);
-  if (sent !== message.length) throw new Error(`systemd is not listening at ${path}`);
+  if (sent !== message.length) throw new Error(`systemd is not receiving at ${path}`);
   return true;
 }
 

@@ -96,6 +96,13 @@ export const dirsOf = ({ dataDir, walDir }: Pick<Config, "dataDir" | "walDir">):
   walDir: walDir === "" ? undefined : resolve(walDir),
 });
 
+/** The directories that may be on a disk of their own, starting with those that always have data. */
+export function mountableDirsOf({ dataDir, walDir }: MemberDirs): string[] {
+  const member = memberDirOf(dataDir);
+  const walDirs = walDir === undefined ? [join(member, names.wal), etcdWalIn(member)] : [walDir];
+  return [member, ...walDirs, snapDirIn(member)];
+}
+
 /** Classifies the entry `name` of `dir`, which is one of `parents`. The WAL's directory is derived, apart from its entries. */
 export function kindOf(parents: Parents, dir: string, name: string): EntryKind {
   const row = Object.values(layout).find(

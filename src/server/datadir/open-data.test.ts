@@ -16,6 +16,7 @@ import { after, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
+import { MissingDiskError } from "../../lib/runtime/mounts.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { createMemberDir } from "./new-member.ts";
 import { type DataDir, openData } from "./open-data.ts";
@@ -32,6 +33,18 @@ async function close(data: DataDir): Promise<void> {
 
 describe("a data directory", () => {
   const guardFile = (dir: string): string => join(dir, "member", "snap", "db");
+
+  it("is not created while its disk is missing", {
+    skip: process.platform !== "linux" && "needs the mount table of Linux",
+  }, async () => {
+    const [mountPoint, record] = [join(root, "mount-point"), join(root, "mounts")];
+    mkdirSync(mountPoint);
+    writeFileSync(record, `${mountPoint}\n`);
+    process.env["ETCLITE_MOUNT_RECORD"] = record;
+    const opened = open(join(mountPoint, "data")).finally(() => delete process.env["ETCLITE_MOUNT_RECORD"]);
+    await assert.rejects(opened, MissingDiskError);
+    assert.deepEqual(readdirSync(mountPoint), []);
+  });
 
   it("gets an etcd guard file, which is restored if missing or corrupt", async () => {
     const dir = join(root, "new");

@@ -12,8 +12,10 @@ import type { LogFields, Logger } from "../../lib/logger.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
+import { requireDisks } from "../../lib/runtime/mounts.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { systemMemory } from "../../lib/runtime/system-memory.ts";
+import { whileWorking } from "../../lib/service-status.ts";
 import { type BackendPair, MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import { openBackend } from "../../storage/backend/open.ts";
@@ -25,7 +27,7 @@ import { dataDisksOf } from "./data-disks.ts";
 import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
-import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names } from "./layout.ts";
+import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, mountableDirsOf, names } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
@@ -69,7 +71,7 @@ export interface OpenDataOptions {
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
  * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With `--shared-log`, a new
  * directory is marked as a cache of the cluster `cacheOf`.
- * @throws Error if the directory is inaccessible, in use or incomplete, or if the WAL belongs to another data
+ * @throws Error if the directory is unmounted, inaccessible, in use or incomplete, or if the WAL belongs to another data
  *   directory.
  */
 export async function openData(
@@ -113,7 +115,9 @@ async function openLocked(
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
-    const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes, logger);
+    const stores = await whileWorking(logger, "opening the database", () =>
+      openStores(config, paths.stores, disks[0]!.reserveBytes, logger),
+    );
     if (isCache && config.sharedLog === "") {
       await convertToRaft({ memberDir, walDir: paths.log }, config, stores.current).catch(async (error) => {
         await closeStores(stores);
@@ -131,16 +135,14 @@ async function openLocked(
       fixturesDir: join(dir, names.fixtures),
       passwordFile: join(dir, names.rootPassword),
       async openWal(options, from) {
-        const opened = await openWal(
-          {
-            ...options,
-            dir: paths.log,
-            sync: !config.unsafeNoFsync,
-            onWarning: (message, fields) => logger.at("wal").warn(message, fields as LogFields),
-            whenFull: (error) => diskMonitor.whenFull(error),
-          },
-          from,
-        );
+        const walOptions: Parameters<typeof openWal>[0] = {
+          ...options,
+          dir: paths.log,
+          sync: !config.unsafeNoFsync,
+          onWarning: (message, fields) => logger.at("wal").warn(message, fields as LogFields),
+          whenFull: (error) => diskMonitor.whenFull(error),
+        };
+        const opened = await whileWorking(logger, "reading the WAL", () => openWal(walOptions, from));
         await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
           await opened.wal.close();
           throw error;
@@ -214,6 +216,7 @@ interface LockedDir extends DirLock {
 async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   const dirs = dirsOf(config);
   const member = memberDirOf(dirs.dataDir);
+  await requireDisks(mountableDirsOf(dirs));
   await ensureAccessibleDir("data", dirs.dataDir, logger);
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");
@@ -286,7 +289,9 @@ async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logge
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
   try {
-    await adoptEtcdDataDir(dir, walDir, logger.at("datadir"));
+    await whileWorking(logger, "converting the data of etcd", () =>
+      adoptEtcdDataDir(dir, walDir, logger.at("datadir")),
+    );
   } finally {
     lock?.release();
   }

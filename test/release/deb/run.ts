@@ -28,8 +28,8 @@ const install = ["dpkg", "--install", "/etclite.deb"];
 async function whileServing(body: () => Promise<void>): Promise<void> {
   const unit = readFileSync(inside("usr/lib/systemd/system/etclite.service"), "utf8");
   const setting = (name: string) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? assert.fail(name);
-  const state = `/var/lib/${setting("StateDirectory")}`;
-  await debian.must(["install", "-d", "-m", setting("StateDirectoryMode"), "-o", setting("User"), state]);
+  const state = setting("WorkingDirectory").replace(/^-/, "");
+  await debian.must(["install", "-d", "-m", "700", "-o", setting("User"), state]);
   const user = ["setpriv", `--reuid=${setting("User")}`, `--regid=${setting("User")}`, "--init-groups"];
   const service = debian.start([...user, ...setting("ExecStart").split(" ")]);
   try {

@@ -15,8 +15,9 @@ set -eu
 unit() { sed -n "s/^$1=//p" /usr/lib/systemd/system/etclite.service; }
 case "$*" in
 "enable --now etclite")
-  [ -d "/var/lib/$(unit StateDirectory)" ] || install -d -o "$(unit User)" "/var/lib/$(unit StateDirectory)"
-  cd "$(unit WorkingDirectory)"
+  state=$(unit WorkingDirectory | sed s/^-//)
+  [ -d "$state" ] || install -d -o "$(unit User)" "$state"
+  cd "$state"
   umask "$(unit UMask)"
   setpriv --reuid="$(unit User)" --regid="$(unit User)" --init-groups --reset-env $(unit ExecStart) >/run/etclite.log 2>&1 &
   echo $! >/run/etclite.pid

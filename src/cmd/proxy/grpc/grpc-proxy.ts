@@ -4,7 +4,7 @@
  */
 
 import { createLogger } from "../../../lib/logger.ts";
-import { reportToSystemd } from "../../../lib/runtime/notify-systemd.ts";
+import { openSystemdService } from "../../../lib/runtime/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
 import { type ProxyEnvironment, startProxy } from "./proxy-server.ts";
@@ -38,6 +38,7 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
     level: flags.bool("debug") ? "debug" : "info",
     caller: "grpc-proxy",
   });
+  const service = openSystemdService(logger);
   try {
     const stopRequested = new Promise<void>((resolve) => {
       process.once("SIGTERM", resolve);
@@ -45,9 +46,9 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
     });
     const proxy = await startProxy(flags, logger, environment);
     logger.info("started gRPC proxy", { address: flags.string("listen-addr") });
-    reportToSystemd(logger, "READY=1");
+    service?.serving();
     await stopRequested;
-    reportToSystemd(logger, "STOPPING=1");
+    service?.stopping();
     await proxy.stop(stopGraceMs);
     return 0;
   } catch (error) {

@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { goQuote } from "../../../lib/go-quote.ts";
 import { createLogger, type Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/lookup-host.ts";
-import { reportToSystemd } from "../../../lib/runtime/notify-systemd.ts";
+import { openSystemdService } from "../../../lib/runtime/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
 import { text } from "../../flags/define-flag.ts";
@@ -59,13 +59,14 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
   const retryDelayMs = values.durationMs("retry-delay");
   if (retryDelayMs <= 0) return fail("--retry-delay must be positive");
   const logger = gatewayLogger((line) => output.err(line));
+  const service = openSystemdService(logger);
   try {
     const endpoints = await endpointsOf(values, logger);
     const remotes = new Remotes(endpoints, (limit) => randomInt(limit));
     await checkNoLoop(endpoints, listen, values.string("listen-addr"));
     const proxy = await TcpProxy.listen({ ...listen, remotes, retryDelayMs, logger });
     logger.info("ready to proxy client requests", { endpoints: remotes.all.map(({ address }) => address) });
-    reportToSystemd(logger, "READY=1");
+    service?.serving();
     await new Promise<void>((resolve) => {
       process.once("SIGTERM", resolve);
       process.once("SIGINT", resolve);

@@ -300,6 +300,9 @@ export class PollPacer {
 
   /** Resolves when the next poll is due. */
   wait(message: string, fields: LogFields): Promise<void> {
+    // The fields may have errors, which only the log may show.
+    this.#logger.status?.waiting(`${message}; the log has the details`);
+
     const line = JSON.stringify(fields);
     const nowMs = this.#clock.monotonicMs();
     if (line !== this.#logged || nowMs - this.#loggedMs >= logIntervalMs) {

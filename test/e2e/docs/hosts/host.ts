@@ -18,7 +18,7 @@ isRunning() { [ -f /run/pid ] && grep -qs '^State:.[^Z]' /proc/$(cat /run/pid)/s
 if [ $1 != start ] && isRunning; then kill -$([ $1 = kill ] && echo KILL || echo TERM) $(cat /run/pid); while isRunning; do sleep 0.05; done; fi
 case $1 in stop | kill) exit 0; esac
 cat /var/log/journal >> /var/log/journal.old 2> /dev/null; : > /var/log/journal
-cd ${setting("WorkingDirectory")}
+cd ${setting("WorkingDirectory").replace(/^-/, "")}
 HOME=$PWD env -u LD_PRELOAD -u FAKETIME_SHARED setpriv --reuid ${setting("User")} --regid ${setting("User")} --init-groups env LD_PRELOAD=$LD_PRELOAD ${setting("ExecStart")} < /dev/null &>> /var/log/journal &
 echo $! > /run/pid
 [ $2 = --no-block ] || until grep -q 'ready to serve' /var/log/journal; do isRunning || { tail -n 1 /var/log/journal; exit 1; }; sleep 0.05; done
