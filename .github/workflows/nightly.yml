@@ -82,6 +82,8 @@ jobs:
           - suite: start-up --only state --sample 25
           - suite: start-up --only sequence
           - suite: start-up --bugs
+          - suite: systemd
+            apt: debootstrap debian-archive-keyring systemd-container
           - suite: tla
           - suite: tooling
             micromamba: true

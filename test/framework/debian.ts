@@ -13,6 +13,20 @@ const environment = {
   DEBIAN_FRONTEND: "noninteractive",
 };
 
+/** Resolves with the root directory of a minimal Debian that also has `packages`. It is cached, and must not be changed. */
+export async function debianImage(packages: readonly string[] = []): Promise<string> {
+  const cached = join(toolsDir, ["debian", release, ...packages].join("-"));
+  if (existsSync(cached)) return cached;
+
+  console.error("downloading Debian");
+  mkdirSync(toolsDir, { recursive: true });
+  const part = `${cached}.${process.pid}`;
+  const include = packages.length > 0 ? [`--include=${packages.join()}`] : [];
+  await mustExec("debootstrap", ["--variant=minbase", ...include, release, part], { timeoutMs: 1_800_000 });
+  renameSync(part, cached);
+  return cached;
+}
+
 export class Debian {
   readonly root: string;
 
@@ -22,15 +36,7 @@ export class Debian {
 
   /** Copies a minimal Debian into the new directory `root`. The download is cached. */
   static async create(root: string): Promise<Debian> {
-    const cached = join(toolsDir, `debian-${release}`);
-    if (!existsSync(cached)) {
-      console.error("downloading Debian");
-      mkdirSync(toolsDir, { recursive: true });
-      const part = `${cached}.${process.pid}`;
-      await mustExec("debootstrap", ["--variant=minbase", release, part], { timeoutMs: 1_800_000 });
-      renameSync(part, cached);
-    }
-    await mustExec("cp", ["-a", "--reflink=auto", cached, root]);
+    await mustExec("cp", ["-a", "--reflink=auto", await debianImage(), root]);
     return new Debian(root);
   }
 

@@ -237,6 +237,16 @@ const ofDefaultBuild: readonly Guarantee[] = [
     ...checks("checks"),
   },
   {
+    title: "Unattended service",
+    statement:
+      "A host boots and upgrades without a quorum, and its member returns by itself after a missing disk, a signal or a freeze.",
+    method:
+      "The Debian package runs under systemd in containers, which are rebooted and lose their peers and disks.",
+    command: suite("systemd"),
+    ...checks("checks"),
+    schedule: "light",
+  },
+  {
     title: "Status",
     statement: "`ctl status` and the console name a lasting fault.",
     method: "Faults are injected on such hosts, and Chromium reads the console.",

@@ -1,0 +1,54 @@
+/**
+ * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the production guide, and injects faults.
+ * Needs root.
+ */
+import { Report } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { checkCluster } from "./cluster.ts";
+import { diskChecks } from "./disks.ts";
+import { Host } from "./host.ts";
+import { initChecks } from "./init.ts";
+import { enterLab, runInNamespaces } from "./lab.ts";
+import { processChecks } from "./process.ts";
+
+const { options, binary, dir } = setUpSuite(
+  "systemd",
+  {
+    only: { type: "string", default: "" },
+    file: { type: "string" },
+    jobs: { type: "string", default: "3" },
+    inside: { type: "string" },
+  },
+  `  --only REGEX    the checks, whose names begin with "cluster", "process", "disk" or "init". Those of "cluster" run together
+  --file PATH     the package to test (default: one that is built from the server binary)
+  --jobs N        checks that run at the same time (default: 3)`,
+);
+if (options.inside === undefined) process.exit(await runInNamespaces(dir, binary, options.file));
+
+const lab = await enterLab(options.inside);
+const filter = new RegExp(options.only);
+const report = new Report();
+const jobs: (() => Promise<void>)[] = filter.test("cluster") ? [() => checkCluster(lab, report)] : [];
+
+for (const [group, checks] of Object.entries({
+  process: processChecks,
+  disk: diskChecks,
+  init: initChecks,
+})) {
+  for (const [title, check] of Object.entries(checks)) {
+    const name = `${group}: ${title}`;
+    const onNewHost = async () => {
+      await using host = await Host.create(lab);
+      await host.explainFailure(() => check(host));
+    };
+    if (filter.test(name)) jobs.push(() => report.check(name, onNewHost, 420_000));
+  }
+}
+
+async function runJobs(): Promise<void> {
+  for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) await job();
+}
+
+await Promise.all(Array.from({ length: Number(options.jobs) }, runJobs));
+report.finish();
+process.exit();
