@@ -7,7 +7,8 @@ import { parseArgs } from "node:util";
 import "./scripts/api-types.ts";
 import "./scripts/crc32c-kernel.ts";
 import { buildConsole } from "./scripts/console.ts";
-import { aotTargets, buildExecutable, hostTarget } from "./scripts/executable.ts";
+import { withCpuCheck } from "./scripts/cpu-check.ts";
+import { aotTargets, buildExecutable, canCompileAot, hostTarget } from "./scripts/executable.ts";
 import { bun, bundledPackages } from "./scripts/release/components.ts";
 import { licences } from "./scripts/release/documents.ts";
 import { root } from "./scripts/release/paths.ts";
@@ -16,7 +17,8 @@ import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 const usage = `usage: npm run compile -- [options]
   --target NAME    Bun's name of the platform, such as bun-linux-arm64 (default: ${hostTarget})
   --outfile PATH   the executable (default: dist/etclite, with the name of a --target appended)
-  --aot            compile ahead of time, to machine code for this host (default on ${aotTargets.join(", ")})
+  --aot            compile ahead of time, to machine code (default on ${aotTargets.join(", ")});
+                   for this host, or for bun-linux-arm64 under QEMU
   --no-aot         make the JIT build, which takes seconds (default elsewhere, and for other targets)
   --hardened       like --aot, with run-time checks of the compiler's assumptions; slower
   --metafile PATH  write the list of bundled files as JSON
@@ -54,7 +56,7 @@ const { target = hostTarget, hardened = false, metafile } = values;
 const { aot = hardened || (target === hostTarget && aotTargets.includes(target)) } = values;
 if (hardened && !aot) fail("--hardened applies to machine code, and cannot be combined with --no-aot", 2);
 if (values.licences !== undefined && metafile === undefined) fail("--licences requires --metafile", 2);
-if (aot && target !== hostTarget)
+if (aot && !canCompileAot(target))
   fail(
     `machine code for ${target} cannot be built on ${hostTarget}: build on that platform, or use --no-aot`,
     2,
@@ -67,14 +69,16 @@ const outfile = resolve(
 const git = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
 
 buildConsole();
-await buildExecutable(hardened ? "hardened" : aot ? "aot" : "jit", "src/cmd/main.ts", outfile, [
+const build = hardened ? "hardened" : aot ? "aot" : "jit";
+const flags = [
   `--root=${join(root, "src")}`,
-  ...(target === hostTarget ? [] : [`--target=${target}`]),
   ...(metafile === undefined ? [] : [`--metafile=${resolve(metafile)}`]),
   ...(git.status === 0 ? [`--define=ETCLITE_GIT_SHA=${JSON.stringify(git.stdout.trim())}`] : []),
-]).catch(({ message }: Error) =>
-  fail(aot ? `${message}; --no-aot needs less memory, and no type check` : message, 1),
+];
+await buildExecutable(build, "src/cmd/main.ts", outfile, flags, target).catch(({ message }: Error) =>
+  fail(aot ? `${message}; --no-aot needs less memory, no type check and no emulator` : message, 1),
 );
+if (target.includes("linux-x64")) writeFileSync(outfile, withCpuCheck(readFileSync(outfile)));
 if (target.includes("darwin-x64")) writeFileSync(outfile, signAdHoc(readFileSync(outfile)));
 if (values.licences !== undefined)
   writeFileSync(values.licences, licences([bun(), ...bundledPackages(metafile!)]));

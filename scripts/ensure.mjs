@@ -15,6 +15,24 @@ const lockFile = join(root, "package-lock.json");
 const npmMarker = join(modules, ".package-lock.json");
 const bunMarker = join(modules, ".installed-by-bun");
 
+/**
+ * Exits with `status` after the pinned Bun, or its install script, has failed. On an unsupported CPU, Bun prints nothing
+ * but "Illegal instruction". The CPU is checked only after a failure, so that the check never stops a host that works.
+ */
+function fail(status) {
+  const cpuInfo = existsSync("/proc/cpuinfo") ? readFileSync("/proc/cpuinfo", "utf8") : "";
+  // Only x86 has this line. SSE3 is listed as pni.
+  const flags = /^flags\s*:(.*)/m.exec(cpuInfo)?.[1].split(" ");
+  const missing = ["pni", "ssse3", "sse4_1", "sse4_2", "popcnt"].filter(
+    (name) => flags?.includes(name) === false,
+  );
+  if (missing.length > 0)
+    console.error(`Bun, which builds etclite, cannot run on this CPU, which lacks these x86-64-v2 features: ${missing.join(" ")}
+In a virtual machine (Proxmox, libvirt, QEMU), change the CPU type from qemu64 or kvm64 to host or x86-64-v2, and power it off and on.
+On older hardware, build the npm package on another host with \`npm run pack\`, and run it on Node.`);
+  process.exit(status);
+}
+
 /** Runs a package manager and resolves to its exit code. `output` is "ignore" or a file descriptor. */
 async function run(command, args, output) {
   const child = spawn(command, args, {
@@ -55,7 +73,7 @@ if (![npmMarker, bunMarker].some(isCurrent)) {
   const code = await (process.versions.bun || process.versions.deno ? installWithBun() : installWithNpm());
   clearInterval(progress);
   console.error(code === 0 ? ` done in ${Math.round((Date.now() - startedMs) / 1000)} s` : " failed");
-  if (code !== 0) process.exit(code);
+  if (code !== 0) fail(code);
 }
 
 // Git leaves ignored files behind when their directory moves, and these would fail lint and test/tidy.
@@ -64,9 +82,10 @@ for (const name of ["console-assets.ts", "plain.ts"]) rmSync(join(root, "src", "
 /** Runs the pinned Bun, and exits if it fails. */
 function bun(args, stdio) {
   const binary = join(modules, "bun", "bin", "bun.exe"); // the same name on every platform
-  const { error, status } = spawnSync(binary, args, { stdio });
+  const { error, status, signal } = spawnSync(binary, args, { stdio });
   if (error) throw error;
-  if (status !== 0) process.exit(status ?? 1);
+  if (signal !== null) console.error(`Bun was terminated by ${signal}`);
+  if (status !== 0) fail(status ?? 1);
 }
 
 for (const script of ["api-types.ts", "console.ts"]) bun([join(root, "scripts", script)], ["ignore", 2, 2]);

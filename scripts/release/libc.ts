@@ -16,7 +16,7 @@ import { type Entry, file, link, readTar } from "./tar.ts";
 /** A CPU architecture, as named by both Debian and Go. */
 export type Architecture = "amd64" | "arm64";
 
-const version = "2.41-12+deb13u6";
+export const libcVersion = "2.41-12+deb13u6";
 const sha256: Readonly<Record<Architecture, string>> = {
   amd64: "e9bb3497fa0def62266ef6300d07ce830ef52d52922352723417d3719ef87f0e",
   arm64: "ebcfd639bfc151e63d4826ea573aebc2a1cda2e0558b544fe712ea0fbd58ac30",
@@ -34,7 +34,7 @@ const wanted = /^usr\/lib\/[^/]+\/(ld-linux[^/]*|lib(c|dl|m|pthread)\.so\.\d)$/;
  * it.
  */
 export async function libc(architecture: Architecture): Promise<Entry[]> {
-  const parts = readAr(await download(`libc6_${version}_${architecture}.deb`, sha256[architecture]));
+  const parts = readAr(await download(`libc6_${libcVersion}_${architecture}.deb`, sha256[architecture]));
   const data = await tarOf(parts, "data.tar.xz");
   const control = (await tarOf(parts, "control.tar.xz")).get("control")?.data;
   const copyright = data.get("usr/share/doc/libc6/copyright");
@@ -53,7 +53,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
     copyright,
     file(
       "usr/share/doc/libc6/SOURCE",
-      `Source code: https://snapshot.debian.org/package/glibc/${version}/\n`,
+      `Source code: https://snapshot.debian.org/package/glibc/${libcVersion}/\n`,
     ),
     file("var/lib/dpkg/status.d/libc6", control),
   ];

@@ -3,8 +3,8 @@
  * default. Each has the layout of etcd's archives, a directory with etcd, etcdctl and etcdutl, which here are
  * three names for one binary. `--check` builds everything twice and compares the results.
  *
- * The host's platform gets machine code if that is the default of `npm run compile`. With `--native DIR`, the platforms that have
- * a native builder get the binaries in DIR instead, which `--check` does not rebuild. Every platform gets the JIT build.
+ * The host's platform gets machine code if that is the default of `npm run compile`, and so does linux-arm64, under QEMU. With `--native DIR`,
+ * the platforms that have a native builder get the binaries in DIR instead, which `--check` does not rebuild. Every platform gets the JIT build.
  *
  * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
  * signed if ETCLITE_SIGNING_KEY is set.
@@ -25,10 +25,11 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
-import { aotTargets, hostTarget } from "../executable.ts";
+import { aotTargets, canCompileAot, hostTarget } from "../executable.ts";
 import { writeTarGz, writeZip } from "./archive.ts";
 import { bun, bundledPackages, type Component } from "./components.ts";
 import { billOfMaterials, licences } from "./documents.ts";
+import { arm64Bun } from "./emulation.ts";
 import { finishRelease, notesOf } from "./finish.ts";
 import { nativeBuild, nativeTargets } from "./native.ts";
 import { buildPackages } from "./packages.ts";
@@ -50,10 +51,13 @@ const { values } = parseArgs({
 const version = currentVersion();
 const hasAot = (target: Target): boolean =>
   values.native === undefined
-    ? target.bun === hostTarget && aotTargets.includes(hostTarget)
+    ? aotTargets.includes(target.bun) && canCompileAot(target.bun)
     : nativeTargets.includes(target.name);
 const archives = chosenTargets(values.target).flatMap((target) => archivesOf(target, hasAot(target)));
-// Do this first, so that a bad key or missing notes fail before the long compilation.
+// Do this first, so that a missing emulator, a bad key or missing notes fail before the long compilation.
+const isEmulated = ({ target, isAot }: Archive) =>
+  isAot && values.native === undefined && target.bun !== hostTarget;
+if (archives.some(isEmulated)) await arm64Bun();
 const key = signingKey(process.env);
 const isUnproved = values.unproved && key === undefined;
 const notes = notesOf(version.name, key, archives, isUnproved);

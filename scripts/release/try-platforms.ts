@@ -3,7 +3,7 @@
  * user-mode emulation of low-end CPUs, and under Wine for Windows. Targets that this host cannot run are
  * reported with the reason.
  *
- * Required Debian packages: qemu-user-static, libc6-arm64-cross, and wine and wine64 of version 10 (Debian 13).
+ * Required Debian packages: qemu-user-static, and wine and wine64 of version 10 (Debian 13).
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -21,6 +21,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { unzipSync } from "fflate";
 import { extract } from "tar";
+import { arm64Emulator, emulatorHint, findEmulator } from "./emulation.ts";
 import { releaseDir, root } from "./paths.ts";
 import { archivesOf, type Target, targets } from "./targets.ts";
 
@@ -28,27 +29,22 @@ import { archivesOf, type Target, targets } from "./targets.ts";
 type Runner = readonly string[] | string;
 
 const has = (command: string): boolean => spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
-const arm64Root = "/usr/aarch64-linux-gnu";
 
+const x64Emulator = findEmulator("x86_64");
 /** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
-const oldX64 = ["qemu-x86_64-static", "-cpu", "Nehalem"];
-/** The CPU of a Raspberry Pi 3. */
-const smallArm64 = ["qemu-aarch64-static", "-cpu", "cortex-a53", "-L", arm64Root];
+const oldX64: Runner = x64Emulator === undefined ? emulatorHint : [x64Emulator, "-cpu", "Nehalem"];
+const smallArm64: Runner = findEmulator("aarch64") === undefined ? emulatorHint : await arm64Emulator();
 
 function runners(target: Target): readonly Runner[] {
   if (target.name !== "linux-amd64") return [runner(target)];
-  return [runner(target), has("qemu-x86_64-static") ? oldX64 : "qemu-user-static is not installed"];
+  return [runner(target), oldX64];
 }
 
 function runner({ name }: Target): Runner {
   if (name.startsWith("darwin")) return "no macOS emulator is available";
   if (name.startsWith("windows")) return has("wine") ? ["wine"] : "Wine is not installed";
   if (name.endsWith("-musl")) return muslRunner(name);
-  if (name.startsWith("linux-arm64")) {
-    if (process.arch === "arm64") return [];
-    if (!has("qemu-aarch64-static")) return "qemu-user-static is not installed";
-    return existsSync(arm64Root) ? smallArm64 : "libc6-arm64-cross is not installed";
-  }
+  if (name.startsWith("linux-arm64")) return process.arch === "arm64" ? [] : smallArm64;
   return process.arch === "x64" ? [] : "this host has a different architecture";
 }
 
