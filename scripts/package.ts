@@ -62,19 +62,23 @@ async function writeEntryPoints(dir: string): Promise<void> {
         `export * from "../types/src/embed/npm/${name}.js";\n`,
       );
   }
-  const sources = ["src/embed/npm/client.ts", "src/embed/npm/methods.ts", "src/lib/runtime/node-version.ts"];
+  const sources = [
+    "src/embed/npm/client.ts",
+    "src/embed/npm/methods.ts",
+    "src/lib/runtime/runtime-version.ts",
+  ];
   const flags = ["--target=node", "--format=cjs", "--minify-syntax", "--entry-naming=[name].cjs"];
   run(process.execPath, "build", ...flags, `--outdir=${dir}`, ...sources);
   // Node versions without the module-sync condition cannot link the server, so these check the version before loading it.
   const names = Object.keys(await import(join(dir, "index.js"))).join(", ");
-  const check = "version.checkNodeVersion();";
+  const check = "version.checkRuntimeVersion();";
   writeFileSync(
     join(dir, "index.cjs"),
-    `const version = require("./node-version.cjs");\n${check}\nmodule.exports = require("./index.js");\n`,
+    `const version = require("./runtime-version.cjs");\n${check}\nmodule.exports = require("./index.js");\n`,
   );
   writeFileSync(
     join(dir, "index.mjs"),
-    `import version from "./node-version.cjs";\n${check}\nexport const { ${names} } = await import("./index.js");\n`,
+    `import version from "./runtime-version.cjs";\n${check}\nexport const { ${names} } = await import("./index.js");\n`,
   );
 }
 

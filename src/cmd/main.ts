@@ -2,6 +2,8 @@
 import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
+import { restartWithinReservationLimit } from "../lib/runtime/reservation-limit.ts";
+import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
 const output = {
@@ -13,6 +15,12 @@ const output = {
   },
 };
 
+const versionError = runtimeVersionError();
+if (versionError !== undefined) {
+  output.err(`${versionError}\n`);
+  process.exit(1);
+}
+
 void ignoreHarmlessSignals();
 const argv = process.argv.slice(2);
 /**
@@ -23,6 +31,9 @@ const isLaunched = argv[0] === "etclite";
 
 async function start(argList: readonly string[]): Promise<number> {
   const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
+  // A restart would corrupt arguments that are not UTF-8, which etcdctl accepts.
+  if (name !== "ctl") restartWithinReservationLimit();
+
   if (name === "utl") {
     const { runUtl, utlCommands } = await import("./etcdutl/main.ts");
     const { withSecretCommands } = await import("./init/commands.ts");

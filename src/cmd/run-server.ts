@@ -10,11 +10,13 @@ import {
   withLocation,
 } from "../config/config.ts";
 import { loadConfig } from "../config/load.ts";
+import { formatMebibytes } from "../config/memory-budget.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger, withStatus } from "../lib/logger.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
+import { reservationLimit } from "../lib/runtime/reservation-limit.ts";
 import { openSystemdService } from "../lib/runtime/systemd-service.ts";
 import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { banner, consoleUrl } from "./banner.ts";
@@ -89,6 +91,7 @@ async function start(
   // Flush buffered lines if the process exits abruptly.
   process.once("exit", () => output.flushSync());
   announce(logger, args, notices);
+  warnOfReservationLimit(logger, output);
 
   // If the event loop ran empty, status 0 would look like a removal, and systemd would not restart the member.
   process.exitCode = 1;
@@ -159,6 +162,19 @@ function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLo
     caller: "server",
   });
   return { logger, output };
+}
+
+/** The runtime's errors at the limit, such as "Failed to spawn worker thread", do not mention it, and most cannot be caught. */
+function warnOfReservationLimit(logger: Logger, output: LogOutput): void {
+  const limit = reservationLimit();
+  if (limit === undefined) return;
+
+  logger.warn("this host limits reserved memory; at the limit, the server fails to start or crashes", {
+    setting: limit.setting,
+    available: formatMebibytes(limit.availableBytes),
+    remedy: limit.remedy,
+  });
+  output.flushSync();
 }
 
 function announce(logger: Logger, args: readonly string[], notices: readonly Notice[]): void {

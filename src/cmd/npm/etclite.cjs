@@ -1,13 +1,20 @@
 #!/usr/bin/env node
-// Entry point of `npx etclite`. Uses old syntax so that unsupported Node versions can print the error.
+// Entry point of `npx etclite`. Uses old syntax so that unsupported runtimes can print the error.
 "use strict";
 
-const needed = [22, 18];
-const { node, bun, deno } = process.versions;
-const [major, minor] = node.split(".").map(Number);
+const { engines } = require("../../../package.json");
 
-if (!bun && !deno && (major < needed[0] || (major === needed[0] && minor < needed[1]))) {
-  process.stderr.write(`etclite needs Node ${needed.join(".")} or newer, and this is Node ${node}.\n`);
+const title = process.versions.bun ? "Bun" : process.versions.deno ? "Deno" : "Node";
+const version = process.versions[title.toLowerCase()];
+const oldest = engines[title.toLowerCase()].replace(">=", "");
+
+function rankOf(text) {
+  const [major, minor, patch = 0] = text.split(".").map((part) => Number.parseInt(part, 10));
+  return major * 1e6 + minor * 1e3 + patch;
+}
+
+if (rankOf(version) < rankOf(oldest)) {
+  process.stderr.write(`etclite needs ${title} ${oldest} or newer, and this is ${title} ${version}.\n`);
   process.exitCode = 1;
 } else {
   // A separate file, because old Node versions cannot parse `import()`.

@@ -15,7 +15,7 @@ import { ConfigError } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { FreePorts } from "../../lib/runtime/free-ports.ts";
-import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
+import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger } from "../callback-logger.ts";
 import { layOut } from "./layout.ts";
 import type { LocalMember } from "./local-member.ts";
@@ -57,7 +57,7 @@ export class EtcdCluster implements AsyncDisposable {
    * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
    */
   static async start(options: EtcdClusterOptions = {}): Promise<EtcdCluster> {
-    checkNodeVersion();
+    checkRuntimeVersion();
     const settings = checkOptions(options);
     const cluster = new EtcdCluster(options);
     try {

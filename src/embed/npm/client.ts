@@ -21,7 +21,7 @@ import type { RpcClient } from "../../client/rpc-client.ts";
 import { type Bytes, toBytes, toText } from "../../client/text.ts";
 import { callApplication, pause } from "../../client/waiting.ts";
 import { decodeResponse, encode } from "../../codec/messages.ts";
-import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
+import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 
 export * from "../../client/api/exports.ts";
 
@@ -50,7 +50,7 @@ const syncTimeoutMs = 5_000;
  * @throws ClientError `authFailed` or `invalidAuthToken` if the server rejects the credentials.
  */
 export async function connect(target: ConnectOptions | string | readonly string[] = {}): Promise<EtcdClient> {
-  checkNodeVersion();
+  checkRuntimeVersion();
   const given = connectOptionsOf(target);
   const options = given.endpoints === undefined ? withEnvironment(given) : given;
   const { tls: source, autoSyncIntervalMs, maxRequestBytes } = options;

@@ -11,7 +11,7 @@ import type { User } from "../../client/rpc-client.ts";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
-import { checkNodeVersion } from "../../lib/runtime/node-version.ts";
+import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger } from "../callback-logger.ts";
 import { type RunningMember, startMember } from "../member.ts";
 import { inProcessClient } from "./local-channel.ts";
@@ -59,7 +59,7 @@ export class Etcd implements AsyncDisposable {
    * @throws ConfigError for invalid options, or a system error.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
-    checkNodeVersion();
+    checkRuntimeVersion();
     const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
     const config = configOf(settings);
     const logger = callbackLogger(onLog, logLevel);

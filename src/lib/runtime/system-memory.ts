@@ -1,25 +1,30 @@
 /** The memory that the operating system allows this process. */
-import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { unescapeMountField } from "./mounts.ts";
+import { readOrEmpty, reservationLimit } from "./reservation-limit.ts";
 
 export interface SystemMemory {
   readonly bytes: number;
-  readonly source: "cgroup" | "host";
+  readonly source: "cgroup" | "host" | "reservation limit";
 }
 
 let detected: SystemMemory | undefined;
 
-/** Returns the cgroup's memory limit or, if that is not lower, the host's memory. The first result is cached. */
+/** Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit. The first result is cached. */
 export function systemMemory(): SystemMemory {
-  if (detected === undefined) {
-    const [cgroupBytes, hostBytes] = [cgroupLimitBytes(readOrEmpty), totalmem()];
-    detected =
-      cgroupBytes < hostBytes
-        ? { bytes: cgroupBytes, source: "cgroup" }
-        : { bytes: hostBytes, source: "host" };
-  }
+  detected ??= detect();
   return detected;
+}
+
+function detect(): SystemMemory {
+  // Thread stacks and free parts of the heaps count against a reservation limit, but not as used memory.
+  const usableBytes = (reservationLimit()?.limitBytes ?? Number.POSITIVE_INFINITY) / 2;
+  const candidates: SystemMemory[] = [
+    { bytes: totalmem(), source: "host" },
+    { bytes: cgroupLimitBytes(readOrEmpty), source: "cgroup" },
+    { bytes: usableBytes, source: "reservation limit" },
+  ];
+  return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
 }
 
 /**
@@ -54,12 +59,4 @@ function directoriesOf(cgroup: string, mount: string): string[] {
     if (name !== "") directories.push(`${directories.at(-1)}/${name}`);
   }
   return directories;
-}
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
-  }
 }

@@ -1,0 +1,33 @@
+/**
+ * The oldest supported runtimes, which `engines` in package.json repeats. src/cmd/npm/etclite.cjs makes the same check for
+ * the npm package's command, in syntax that any version can parse.
+ */
+
+/**
+ * `npm run suite -- runtimes --oldest` runs the tests on these. Before Bun 1.4.4, a SQLite connection keeps returning old
+ * data after an interrupted iteration. Deno 2.8 does not report the end of a paused TLS stream.
+ */
+export const oldestVersions = { bun: "1.4.4", deno: "2.9", node: "22.18" } as const;
+const titles = { bun: "Bun", deno: "Deno", node: "Node" } as const;
+
+/** Returns a number that sorts like the version. A suffix such as "-canary.1" is ignored. */
+function rankOf(version: string): number {
+  const [major = 0, minor = 0, patch = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
+  return major * 1e6 + minor * 1e3 + patch;
+}
+
+/** Returns a one-line message if the runtime is too old, otherwise undefined. */
+export function runtimeVersionError(versions = process.versions): string | undefined {
+  // Bun and Deno also report the Node version that they imitate.
+  const runtime = (["bun", "deno"] as const).find((name) => name in versions) ?? "node";
+  const [title, version, oldest] = [titles[runtime], versions[runtime]!, oldestVersions[runtime]];
+
+  const isTooOld = rankOf(version) < rankOf(oldest);
+  return isTooOld ? `etclite needs ${title} ${oldest} or newer, and this is ${title} ${version}.` : undefined;
+}
+
+/** @throws Error if the runtime is too old. */
+export function checkRuntimeVersion(): void {
+  const message = runtimeVersionError();
+  if (message !== undefined) throw new Error(message);
+}
