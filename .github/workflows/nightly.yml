@@ -63,6 +63,7 @@ jobs:
             apt: debootstrap debian-archive-keyring
             release: true
           - suite: package
+            apt: qemu-user-static debian-archive-keyring
           - suite: postgres
             apt: postgresql pgbouncer pgpool2
           - suite: power
@@ -70,6 +71,7 @@ jobs:
           - suite: readme
             apt: postgresql
           - suite: runtimes --latest
+          - suite: runtimes --oldest
           - suite: self-healing
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10

@@ -38,7 +38,7 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - run: sudo apt-get update && sudo apt-get install --yes fuse3
+      - run: sudo apt-get update && sudo apt-get install --yes fuse3 qemu-user-static
       - name: Build and record the binary
         run: |
           npm run compile -- --aot --outfile dist/native/etcd --metafile dist/native/meta.json

@@ -5,6 +5,7 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
+import { oldestVersions } from "../../src/lib/runtime/runtime-version.ts";
 import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
@@ -21,6 +22,12 @@ export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
 export const node: NpmBinary = { name: "node", version: "24.21.0" };
 export const betterSqlite3: NpmBinary = { name: "better-sqlite3", version: "13.2.0" };
 export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
+
+/** Returns the oldest supported version of `bun`, `deno` or `node`. */
+export function oldestVersion({ name }: NpmBinary): string {
+  const [major, minor, patch = "0"] = oldestVersions[name as keyof typeof oldestVersions].split(".");
+  return `${major}.${minor}.${patch}`;
+}
 
 /** Returns the version that the registry tags as `latest`. */
 export async function latestVersion({ name }: NpmBinary): Promise<string> {

@@ -12,6 +12,7 @@ import { Stopwatch } from "../../framework/stopwatch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { featureChecks } from "./features.ts";
+import { hostChecks } from "./hosts.ts";
 
 const { binary, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
@@ -82,7 +83,7 @@ await report.check("exits on SIGINT", async () => {
   server.signal("SIGINT");
   await server.exited;
 });
-for (const [at, [name, check]] of Object.entries(featureChecks).entries()) {
+for (const [at, [name, check]] of Object.entries({ ...featureChecks, ...hostChecks }).entries()) {
   await report.check(name, () => check(binary, join(dir, `feature-${at}`)), 300_000);
 }
 

@@ -11,8 +11,9 @@ import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
 import { pack, tarball } from "../../framework/npm-package.ts";
 import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
-import { deno, fetchBinary, node } from "../../framework/runtimes.ts";
+import { bun, deno, fetchBinary, node, oldestVersion } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
+import { checkCpus } from "./cpus.ts";
 import { checkExamples } from "./examples.ts";
 import { checkGuides } from "./guides.ts";
 import { librarySample, typedSample } from "./library.ts";
@@ -79,9 +80,13 @@ interface Runtime {
   readonly path?: string;
 }
 
-const bun = process.execPath;
-const runtimes: Runtime[] = [{ name: "Bun", module: [bun], etclite: [bun, "x", "--bun", "etclite"] }];
-for (const version of ["22.18.0", node.version]) {
+const runtimes: Runtime[] = [];
+for (const version of [oldestVersion(bun), bun.version]) {
+  const binary =
+    version === process.versions["bun"] ? process.execPath : await fetchBinary({ ...bun, version });
+  runtimes.push({ name: `Bun ${version}`, module: [binary], etclite: [binary, "x", "--bun", "etclite"] });
+}
+for (const version of [oldestVersion(node), node.version]) {
   const nodeBinary = await fetchBinary({ name: "node", version });
   runtimes.push({
     name: `Node ${version}`,
@@ -90,12 +95,10 @@ for (const version of ["22.18.0", node.version]) {
     path: dirname(nodeBinary),
   });
 }
-const denoCommand = [await fetchBinary(deno), "run", "-A"];
-runtimes.push({
-  name: `Deno ${deno.version}`,
-  module: denoCommand,
-  etclite: [...denoCommand, "npm:etclite"],
-});
+for (const version of [oldestVersion(deno), deno.version]) {
+  const command = [await fetchBinary({ ...deno, version }), "run", "-A"];
+  runtimes.push({ name: `Deno ${version}`, module: command, etclite: [...command, "npm:etclite"] });
+}
 
 for (const { name, module, etclite, path } of runtimes) {
   const env = { ...process.env, PATH: [path ?? [], process.env["PATH"]].flat().join(delimiter) };
@@ -167,6 +170,41 @@ await report.check(
   },
 );
 
+const unsupported = [
+  {
+    tool: { ...bun, version: "1.4.3" },
+    args: [],
+    message: "etclite needs Bun 1.4.4 or newer, and this is Bun 1.4.3.",
+  },
+  {
+    tool: { ...deno, version: "2.8.3" },
+    args: ["run", "-A"],
+    message: "etclite needs Deno 2.9 or newer, and this is Deno 2.8.3.",
+  },
+];
+for (const { tool, args, message } of unsupported) {
+  await report.check(
+    `an unsupported version of ${tool.name} gets an error naming the required version`,
+    async () => {
+      const binary = await fetchBinary(tool);
+      const commands = [
+        join(modules, "etclite", "src/cmd/npm/etclite.cjs"),
+        join(repository, "src/cmd/main.ts"),
+      ];
+      for (const command of commands) {
+        const { status, stderr } = await exec(binary, [...args, command, "--version"], { cwd: dir });
+        assert.deepEqual([status, stderr], [1, `${message}\n`]);
+      }
+
+      const library = await exec(binary, [...args, "use.js"], { cwd: dir });
+      assert.notEqual(library.status, 0);
+      assert.ok(library.stderr.includes(message), library.stderr);
+    },
+    300_000,
+  );
+}
+
+await checkCpus(dir, report);
 await checkExamples(dir, report);
 await checkGuides(dir, report);
 await checkLoaders(dir, report);

@@ -18,6 +18,7 @@ import {
   latestVersion,
   type NpmBinary,
   node,
+  oldestVersion,
 } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { batchesOf, runsOn } from "./selection.ts";
@@ -94,14 +95,16 @@ const { values: options, positionals } = parseArgs({
     only: { type: "string" },
     all: { type: "boolean", default: false },
     latest: { type: "boolean", default: false },
+    oldest: { type: "boolean", default: false },
     install: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- runtimes [--only bun|deno|node] [--all] [--latest] [--install] [part of a file name ...]
+  console.log(`usage: npm run suite -- runtimes [--only bun|deno|node] [--all] [--latest | --oldest] [--install] [part of a file name ...]
   --all       also run the files that do not depend on the runtime; a file name implies this
   --latest    use the latest published Bun, Deno and Node instead of the pinned Deno and Node
+  --oldest    use the oldest supported Bun, Deno and Node
   --install   install the runtimes and exit`);
   process.exit(0);
 }
@@ -119,7 +122,7 @@ const files = ["test", "src"]
 
 // `npm test` covers the pinned Bun.
 const selected = runtimes.filter(({ name }) =>
-  options.only === undefined ? options.latest || name !== "bun" : options.only === name,
+  options.only === undefined ? options.latest || options.oldest || name !== "bun" : options.only === name,
 );
 const runs = await Promise.all(
   selected.map(async (runtime) => ({ ...(await locate(runtime)), passed: 0, failed: 0, skipped: 0 })),
@@ -171,7 +174,9 @@ process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
 /** Chooses the version of a runtime and installs it. The Bun or Deno that runs this script needs no installation, and so no npm. */
 async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: string }> {
   const running = pinned.name === "node" ? undefined : process.versions[pinned.name];
-  const version = options.latest ? await latestVersion(pinned) : (running ?? pinned.version);
+  let version = running ?? pinned.version;
+  if (options.latest) version = await latestVersion(pinned);
+  if (options.oldest) version = oldestVersion(pinned);
   const runtime = { ...pinned, version };
   return { runtime, binary: version === running ? process.execPath : await fetchBinary(runtime) };
 }

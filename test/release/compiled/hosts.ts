@@ -1,0 +1,53 @@
+/** Runs the binary on hosts that restrict it: it must serve, or name the cause and the remedy. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { findEmulator } from "../../../scripts/release/emulation.ts";
+import { exec } from "../../framework/exec.ts";
+import { skip } from "../../framework/report.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { TestClient } from "../../framework/test-client.ts";
+
+/** A wrapper script would apply the restriction to an emulator instead. */
+function requireLinuxExecutable(binary: string): void {
+  const isElf = readFileSync(binary).toString("latin1", 0, 4) === "\x7fELF";
+  if (!isElf) skip("the server is not a Linux executable");
+}
+
+export const hostChecks: Record<string, (binary: string, dir: string) => Promise<void>> = {
+  async "names the missing features of an old CPU, and runs on the oldest supported one"(binary) {
+    requireLinuxExecutable(binary);
+    if (process.arch !== "x64") skip("the server is not for x86-64");
+    const emulator = findEmulator("x86_64") ?? skip("qemu-user-static is not installed");
+    const runOn = (cpu: string) => exec(emulator, ["-cpu", cpu, binary, "--version"]);
+
+    const missingByCpu = {
+      qemu64: "SSSE3 SSE4.1 SSE4.2 POPCNT",
+      kvm64: "SSSE3 SSE4.1 SSE4.2 POPCNT",
+      Penryn: "SSE4.2 POPCNT",
+    };
+    for (const [cpu, missing] of Object.entries(missingByCpu)) {
+      const { status, stderr } = await runOn(cpu);
+      assert.equal(status, 1, stderr);
+      assert.ok(stderr.includes(`features: ${missing}\n`), stderr);
+      assert.match(stderr, /change the CPU type .* to host or x86-64-v2/);
+    }
+    assert.match((await runOn("Nehalem")).stdout, /^etclite Version: /m);
+  },
+
+  // The data limit counts the same reservations as vm.overcommit_memory=2, but applies to one process.
+  async "serves under a limit on reserved memory, and logs the limit"(binary, dir) {
+    requireLinuxExecutable(binary);
+    // With these limits, Bun's own choice of sizes leaves too little to start a thread.
+    for (const mebibytes of [330, 460, 720]) {
+      const leadingArgs = [`--data=${mebibytes * 2 ** 20}`, binary];
+      const server = await ServerProcess.ready({ binary: "prlimit", leadingArgs, dir });
+      const client = new TestClient(server.url);
+      await client.put("key", `${mebibytes}`);
+      assert.equal(await client.get("key"), `${mebibytes}`);
+
+      await server.logged(new RegExp(`"setting":"ulimit -d","available":"${mebibytes}MiB"`));
+      await server.logged(new RegExp(`"memory-limit":"${mebibytes / 2}MiB"`));
+      await server.stop();
+    }
+  },
+};
