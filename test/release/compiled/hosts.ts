@@ -1,8 +1,10 @@
 /** Runs the binary on hosts that restrict it: it must serve, or name the cause and the remedy. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { findEmulator } from "../../../scripts/release/emulation.ts";
 import { exec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
 import { skip } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { TestClient } from "../../framework/test-client.ts";
@@ -37,13 +39,23 @@ export const hostChecks: Record<string, (binary: string, dir: string) => Promise
   // The data limit counts the same reservations as vm.overcommit_memory=2, but applies to one process.
   async "serves under a limit on reserved memory, and logs the limit"(binary, dir) {
     requireLinuxExecutable(binary);
-    // With these limits, Bun's own choice of sizes leaves too little to start a thread.
+    const unit = readFileSync(join(repository, "deploy/systemd/etclite.service"), "utf8");
+    const minimalSizes = unit.match(/BUN_JSC_\w+=\d+/g) ?? [];
+
+    // With the last two limits, Bun's own choice of sizes crashes the machine-code build.
     for (const mebibytes of [330, 460, 720]) {
-      const leadingArgs = [`--data=${mebibytes * 2 ** 20}`, binary];
+      const leadingArgs = [`--data=${mebibytes * 2 ** 20}`, "env", ...minimalSizes, binary];
       const server = await ServerProcess.ready({ binary: "prlimit", leadingArgs, dir });
       const client = new TestClient(server.url);
       await client.put("key", `${mebibytes}`);
       assert.equal(await client.get("key"), `${mebibytes}`);
+
+      // The unit's sizes are enough to start, but not for heavy load.
+      const environment = readFileSync(`/proc/${server.pid}/environ`, "utf8").split("\0");
+      assert.deepEqual(
+        minimalSizes.filter((variable) => environment.includes(variable)),
+        [],
+      );
 
       await server.logged(new RegExp(`"setting":"ulimit -d","available":"${mebibytes}MiB"`));
       await server.logged(new RegExp(`"memory-limit":"${mebibytes / 2}MiB"`));
