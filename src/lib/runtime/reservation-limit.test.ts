@@ -45,7 +45,8 @@ describe("the limit on reserved memory", () => {
         Number(variables["BUN_JSC_markedBlockCageSizeInMB"]),
       ];
     };
-    assert.deepEqual(mebibytesFor(-5), [32, 32_768]);
+    assert.deepEqual(mebibytesFor(-5), [16, 32_768]);
+    assert.deepEqual(mebibytesFor(213), [16, 32_768]);
     assert.deepEqual(mebibytesFor(470), [64, 32_768]);
     assert.deepEqual(mebibytesFor(1023), [128, 32_768]);
     assert.deepEqual(mebibytesFor(1024), [128, 256]);

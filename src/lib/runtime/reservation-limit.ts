@@ -18,6 +18,8 @@ export interface ReservationLimit {
 const mebibyte = 2 ** 20;
 /** Bun's default and maximum for the object heap of a thread in machine code. */
 const objectsMebibytesMax = 32_768;
+/** The approximate reservations of an idle server. */
+const idleMebibytes = 128;
 
 /** Returns the limit that leaves this process the least, if there is any. `read` returns a file's text, or "" if it is missing. */
 export function reservationLimit(read = readOrEmpty): ReservationLimit | undefined {
@@ -59,24 +61,29 @@ function dataLimit(read: (path: string) => string): ReservationLimit | undefined
 
 /** Returns the environment variables that make Bun's reservations fit into `availableBytes`. Bun requires powers of two. */
 export function reservationVariables(availableBytes: number): Record<string, string> {
-  const quarterMebibytes = 2 ** Math.floor(Math.log2(Math.max(availableBytes / mebibyte / 4, 32)));
+  const availableMebibytes = availableBytes / mebibyte;
 
   // Each thread of machine code reserves its whole object heap, up to 1 GiB, if it can. Otherwise it reserves on demand.
-  const reservesOnDemand = availableBytes < 1024 * mebibyte;
-  const objectsMebibytes = reservesOnDemand
-    ? objectsMebibytesMax
-    : Math.min(quarterMebibytes, objectsMebibytesMax);
-  // Each distinct set of keys in a JSON request takes a shape, and Bun crashes if their heap is full. Half of these sizes
-  // was too little on small hosts. Larger ones also need space for the object heaps of three threads.
-  const shapesMebibytes = reservesOnDemand ? quarterMebibytes : Math.min(quarterMebibytes / 2, 4096);
+  const reservesOnDemand = availableMebibytes < 1024;
+  const objectsShare = reservesOnDemand ? objectsMebibytesMax : availableMebibytes / 4;
+  const objectsMebibytes = powerOfTwoWithin(objectsShare, 256, objectsMebibytesMax);
+
+  // Each distinct set of keys in a JSON request takes a shape, and Bun crashes if their heap is full. A small host also
+  // needs space for an idle server, and a large one for the object heaps of three threads.
+  const shapesShare = reservesOnDemand ? (availableMebibytes - idleMebibytes) / 4 : availableMebibytes / 8;
+  const shapesMebibytes = powerOfTwoWithin(shapesShare, 16, 4096);
 
   return {
     BUN_JSC_structureHeapSizeInKB: `${shapesMebibytes * 1024}`,
     BUN_JSC_markedBlockCageSizeInMB: `${objectsMebibytes}`,
     // The JIT build takes 1 GiB for compiled code, or else none. It interprets the code that does not fit.
-    BUN_JSC_jitMemoryReservationSize: `${(shapesMebibytes * mebibyte) / 4}`,
+    BUN_JSC_jitMemoryReservationSize: `${(shapesMebibytes * mebibyte) / 2}`,
     MIMALLOC_ARENA_EAGER_COMMIT: "0",
   };
+}
+
+function powerOfTwoWithin(value: number, min: number, max: number): number {
+  return 2 ** Math.floor(Math.log2(Math.min(Math.max(value, min), max)));
 }
 
 /**
