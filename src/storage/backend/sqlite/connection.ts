@@ -146,6 +146,11 @@ export function syncWal(file: string): void {
 /** Switches the database to WAL mode. */
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") throw noSharedMemory(file);
+
+  // The switch has deleted a rollback journal, and the next statement creates the -wal file. If the journal reappeared after a power
+  // failure, it would undo a bulk load, and beside a -wal file it would make the read-only recovery of that file fail.
+  if (sync) syncDirBlocking(dirname(file));
+
   pragmaValue(db, `synchronous = ${sync ? "NORMAL" : "OFF"}`);
   // On macOS, a plain fsync lets the drive reorder a checkpoint's writes. Other platforms ignore this.
   pragmaValue(db, "fullfsync = ON");

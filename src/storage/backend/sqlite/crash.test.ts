@@ -111,12 +111,17 @@ for (let first = 0; first < crashes; first += crashesPerStore) {
 
 const skip = spawnSync("strace", ["true"]).status !== 0 && "needs strace";
 
-it("a bulk load syncs the deletion of its rollback journal", { skip }, () => {
-  const dir = mkdtempSync(join(tempDir, "loaded-"));
-  const command = [process.execPath, ...launch("bulk-load-child.ts"), dir];
-  const { status, stderr } = spawnSync("strace", ["-y", "-e", "trace=/^unlink,fsync", ...command], {
-    encoding: "utf8",
+for (const mode of ["bulk load", "new database"]) {
+  it(`a ${mode} syncs the deletion of its rollback journal before it creates the -wal file`, { skip }, () => {
+    const dir = mkdtempSync(join(tempDir, "created-"));
+    const command = [process.execPath, ...launch("create-child.ts"), dir, mode];
+    const { status, stderr } = spawnSync("strace", ["-y", "-e", "trace=/^unlink,/^open,fsync", ...command], {
+      encoding: "utf8",
+    });
+    assert.equal(status, 0, stderr);
+
+    const beforeWal = stderr.split(/store\.db-wal", O_RDWR\|O_CREAT/)[0]!;
+    const afterJournal = beforeWal.split("store.db-journal").at(-1)!;
+    assert.match(afterJournal, /^fsync\(.*\/created-\w+>\)/m);
   });
-  assert.equal(status, 0, stderr);
-  assert.match(stderr.split("store.db-journal").at(-1)!, /^fsync\(.*\/loaded-\w+>\)/m);
-});
+}

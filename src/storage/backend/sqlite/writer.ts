@@ -1,9 +1,7 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
 import { statSync } from "node:fs";
-import { dirname } from "node:path";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
-import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
 import { MemtableWriter } from "./apply-memtable.ts";
@@ -478,8 +476,6 @@ export class SqliteWriter {
       // Enabling the WAL changed the header.
       bulkLoad.sync();
       bulkLoad.close();
-      // A deleted rollback journal that reappears after a power failure would undo the load.
-      if (this.#options.sync) syncDirBlocking(dirname(this.file));
     });
     this.#bulkLoad = undefined;
     this.#durable = this.#state;
