@@ -68,6 +68,8 @@ jobs:
             apt: postgresql pgbouncer pgpool2
           - suite: power
             apt: fuse3
+          - suite: power-cut --kernel linux-image-generic
+          - suite: power-cut --kernel linux-image-generic --bugs
           - suite: readme
             apt: postgresql
           - suite: runtimes --latest

@@ -10,7 +10,7 @@ const segmentBytes = 16 * 1024 * 1024;
 const requestBytes = 1024 * 1024;
 
 /** Sends a transaction whose comparison fails. It is written to the WAL in full but changes no keys. */
-async function fill({ url }: ServerProcess): Promise<void> {
+export async function fill({ url }: Pick<ServerProcess, "url">): Promise<void> {
   const condition = {
     key: bytesOf("none"),
     target: rpc.Compare_CompareTarget.VERSION,

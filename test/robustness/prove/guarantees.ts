@@ -84,6 +84,22 @@ const ofDefaultBuild: readonly Guarantee[] = [
     summary: "$1 simulated power failures lost no acknowledged write",
   },
   {
+    title: "Durability on Linux",
+    statement: "That also holds on real file systems.",
+    method:
+      "A virtual machine runs the binary on a disk that drops unflushed writes. See [the file systems and phases](#power-cuts-below-a-real-kernel).",
+    command: suite("power-cut"),
+    pattern: /^(\d+) power cuts on (\d+) file systems under Linux (\d+)\.(\d+)\S* lost nothing$/m,
+    summary: "$1 power cuts on $2 file systems lost no acknowledged write under Linux $3.$4",
+  },
+  {
+    title: "Durability on Linux, removed syncs",
+    statement: "That test detects a missing sync.",
+    method: "Each sync that one of those file systems is known to need is removed in turn.",
+    command: suite("power-cut --bugs"),
+    ...checks("checks"),
+  },
+  {
     title: "Integrity",
     statement: "A corrupt row is reported and never served.",
     method:
