@@ -119,7 +119,6 @@ export const syncSites: readonly SyncSite[] = [
     file: backendPair,
     below: "async completeNext",
     code: "«nodeDisk.syncDir(this.#dir)»",
-    neededIn: "btrfs/snapshot",
   },
   {
     name: "old-database-marked",
