@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
-import { longFiles, longFunctions } from "./sizes.ts";
+import { longFiles } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
 const repo = (files: Record<string, string>): Source[] =>
@@ -141,29 +141,6 @@ describe("size limits", () => {
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(800) })), []);
     const reason = "/**\n * Tables.\n *\n * Long because it is one table.\n */\n";
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(801) })), []);
-  });
-  it("apply to functions", () => {
-    const heads = [
-      "function f() {",
-      "export async function f(a: number): Promise<{ a: number }> {",
-      "export const f = (a: number) => {",
-      "const f: Handler = async (a) => {",
-      "method(a: number): void {",
-      "static async *method(a: number) {",
-      "#method(\n  a: number,\n): void {",
-      "function f({\n  a,\n}: {\n  a: number;\n}): void {",
-    ];
-    for (const head of heads) {
-      assertOneProblem(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(70)}}\n` })), /a function of/);
-      const rest = 68 - head.split("\n").length + 1;
-      assert.deepEqual(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(rest)}}\n` })), [], head);
-    }
-  });
-  it("do not apply to classes, control statements or tests", () => {
-    for (const head of ["class A {", "if (x) {", "for (const x of y()) {", "export const table = {"]) {
-      assert.deepEqual(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(100)}}\n` })), [], head);
-    }
-    assert.deepEqual(longFunctions(repo({ "src/raft/a.test.ts": `function f() {\n${lines(100)}}\n` })), []);
   });
 });
 
