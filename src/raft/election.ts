@@ -159,7 +159,8 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     (pre && message.term > raft.term);
   // Learners also vote. A learner may not know yet that it was promoted, and its vote may be needed to elect
   // the only leader that can inform it.
-  const granted = canVote && raft.log.isUpToDate(message.logTerm, message.index);
+  const hasRequiredEntries = message.index >= raft.requiredIndex;
+  const granted = canVote && hasRequiredEntries && raft.log.isUpToDate(message.logTerm, message.index);
   if (granted && !pre) {
     raft.electionElapsed = 0;
     raft.castVote(message.from);

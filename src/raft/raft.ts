@@ -88,6 +88,8 @@ export class Raft {
   awaitsWitness = false;
   /** Whether the server is shutting down, so that a solo term would lock the peer out. */
   isStopping = false;
+  /** The entries up to here are known to be committed, although no disk may have them. A shorter log gets no vote, and does not campaign. */
+  requiredIndex = 0;
   /** When this member was last solo, and how many solo terms have closely followed the one before. */
   lastSoloTick = Number.NEGATIVE_INFINITY;
   relapses = 0;
@@ -154,9 +156,11 @@ export class Raft {
     return this.tracker.progress.get(this.id)?.isLearner === true;
   }
 
-  /** Whether this member can become leader: it is a voter and is not installing a snapshot. */
+  /** Whether this member can become leader: it is a voter, is not installing a snapshot, and has the required entries. */
   get promotable(): boolean {
-    return this.tracker.isVoter(this.id) && !this.log.installingSnapshot;
+    return (
+      this.tracker.isVoter(this.id) && !this.log.installingSnapshot && this.log.last >= this.requiredIndex
+    );
   }
 
   /** Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of elections. */

@@ -290,6 +290,11 @@ export class RawNode {
     step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
   }
 
+  /** Sets `Raft.requiredIndex`. */
+  requireIndex(index: number): void {
+    this.raft.requiredIndex = index;
+  }
+
   /** Call when a shutdown starts. This member no longer goes solo. */
   prepareToStop(): void {
     this.raft.isStopping = true;

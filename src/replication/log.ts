@@ -46,6 +46,9 @@ export interface ReplicatedLog {
   /** Undefined if this kind of log cannot have a witness. */
   readonly witness?: WitnessControl;
 
+  /** Keeps this member from campaigning with a log that ends before `index`, and from voting for one. Undefined without elections. */
+  requireIndex?(index: number): void;
+
   /** Starts replication and the calls to the listener. */
   start(): void;
 

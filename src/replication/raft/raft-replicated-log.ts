@@ -269,6 +269,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     });
   }
 
+  requireIndex(index: number): void {
+    this.#options.node.requireIndex(index);
+  }
+
   propose(entry: Entry): void {
     this.#loop.propose(entry);
   }
