@@ -1,11 +1,20 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { inSync, newEpoch, type Staleness } from "../server/datadir/history-state.ts";
 import { readCatalog } from "./catalog.ts";
 import { compareWithBackup, type LocalHistory } from "./compare.ts";
 import { link, TestBackup } from "./testing/test-backup.ts";
 
 const ours = { memberName: "a", tokenDigest: "ours" };
 const site = { memberNames: ["a"], tokenDigest: "ours" };
+
+function verdictOf(staleness: Staleness | undefined): string {
+  if (staleness === undefined) return "current";
+  if (staleness.requiredIndex === 0) return "unidentified";
+  return staleness.requiredIndex === Number.MAX_SAFE_INTEGER
+    ? "replaced"
+    : `needs ${staleness.requiredIndex}`;
+}
 
 /** Compares data that ends at `index`. A listing of only the ends must give the same result as a complete one. */
 async function verdict(
@@ -19,12 +28,12 @@ async function verdict(
     const { staleness } = compareWithBackup(histories, {
       site,
       checkpoint: {},
-      record: {},
+      state: inSync,
       index,
       revision: 10 * index,
       ...local,
     });
-    results.push(staleness === undefined ? "current" : staleness.isContained ? "behind" : "diverged");
+    results.push(verdictOf(staleness));
   }
   assert.equal(results[0], results[1]);
   return results[0]!;
@@ -43,16 +52,16 @@ describe("compareWithBackup", () => {
     const { backup, epoch, first, last } = withHistory();
     backup.timeline({ ...ours, epoch, parent: link(last, 30) });
     for (const checkpoint of [{ written: link(first, 20) }, { written: link("expired", 5), epoch }]) {
-      assert.equal(await verdict(backup, 29, { checkpoint }), "behind");
+      assert.equal(await verdict(backup, 29, { checkpoint }), "needs 30");
       assert.equal(await verdict(backup, 30, { checkpoint }), "current");
     }
   });
 
-  it("never treats unidentified data as contained, and ignores other clusters", async () => {
+  it("requires no entries of a history that may be another cluster's, and ignores other clusters", async () => {
     const { backup } = withHistory();
     backup.timeline({ ...ours, tokenDigest: "theirs" }, "snapshot 500");
     backup.timeline({ ...ours, memberName: "b" }, "snapshot 600");
-    assert.deepEqual([await verdict(backup, 29), await verdict(backup, 30)], ["diverged", "current"]);
+    assert.deepEqual([await verdict(backup, 29), await verdict(backup, 30)], ["unidentified", "current"]);
   });
 
   it("stops a forced start on the shorter side of a split brain", async () => {
@@ -60,28 +69,28 @@ describe("compareWithBackup", () => {
     const winner = backup.timeline({ ...ours, epoch }, "snapshot 40");
     const forced = (timeline: string, index: number) =>
       verdict(backup, index, { checkpoint: { written: link(timeline, index) }, forcedRevision: 10 * index });
-    assert.deepEqual([await forced(last, 30), await forced(winner, 40)], ["diverged", "current"]);
+    assert.deepEqual([await forced(last, 30), await forced(winner, 40)], ["unidentified", "current"]);
   });
 
   it("recognizes data without a checkpoint by a unique cluster ID", async () => {
-    assert.equal(await verdict(withHistory().backup, 29, { uniqueClusterId: "1" }), "behind");
+    assert.equal(await verdict(withHistory().backup, 29, { uniqueClusterId: "1" }), "needs 30");
   });
 
   it("compares the position before a break or an offline start", async () => {
     const { backup, first } = withHistory();
     const local = {
       checkpoint: { written: link(first, 20) },
-      record: { uncompared: { index: 20, revision: 200, idleRevision: 10_200 } },
-    };
+      state: { kind: "uncompared", since: { index: 20, revision: 200, idleRevision: 10_200 } },
+    } as const;
     assert.deepEqual(
       [await verdict(backup, 1020, local), await verdict(backup, 1021, local)],
-      ["behind", "diverged"],
+      ["needs 30", "needs 30"],
     );
   });
 
   it("notices a replacement, unless that is empty or the replaced history has grown", async () => {
     for (const [index, files, expected] of [
-      [30, ["snapshot 1000"], ["behind", "diverged"]],
+      [30, ["snapshot 1000"], ["replaced", "replaced"]],
       [30, [], ["current", "current"]],
       [29, ["snapshot 1000"], ["current", "current"]],
     ] as const) {
@@ -94,9 +103,9 @@ describe("compareWithBackup", () => {
 
   it("accepts an operator's restore of an earlier state only once", async () => {
     const { backup, last } = withHistory();
-    const local = { record: { epochId: "second" } };
+    const local = { state: newEpoch("second") };
     assert.equal(await verdict(backup, 5, local), "current");
     backup.timeline({ ...ours, epoch: { id: "second", replaces: [link(last, 30)] } }, "snapshot 1000");
-    assert.equal(await verdict(backup, 5, local), "behind");
+    assert.equal(await verdict(backup, 5, local), "needs 1000");
   });
 });

@@ -1,7 +1,7 @@
 /** Compares a member's data with the histories in its backup. Pure, and needs only the end of each history. */
 
 import type { RaftIndex } from "../lib/ids.ts";
-import { type HistoryRecord, isChosen, type Staleness } from "../server/datadir/history-record.ts";
+import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { epochOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
 import { describeWriter, type TimelineLink } from "./timeline-file.ts";
@@ -18,7 +18,7 @@ export interface LocalHistory {
   readonly checkpoint: Checkpoint;
   /** Undefined if the cluster ID derives from the flags alone, so that another cluster may have the same. */
   readonly uniqueClusterId?: string | undefined;
-  readonly record: HistoryRecord;
+  readonly state: HistoryState;
   /** The last entry, and an upper bound of the revision after it. */
   readonly index: number;
   readonly revision: number;
@@ -43,56 +43,84 @@ export const endOf = ({ tip, endIndex }: History): TimelineLink => ({
 });
 
 export function compareWithBackup(all: readonly History[], local: LocalHistory): Comparison {
-  const { checkpoint, record } = local;
+  const { checkpoint, state } = local;
+  const isChosen = state.epoch?.isChosen === true;
   const histories = all.filter(({ endIndex }) => endIndex > 0);
-  // If the break is in the backup already, this directory is a copy from before the first upload.
-  const afterBreak = inEpoch(histories, record.epochId);
-  const own = afterBreak.length > 0 ? afterBreak : ownHistories(histories, local);
-  const sources = histories.filter(({ lineage }) =>
-    lineage.some(({ timeline }) => checkpoint.epoch?.replaces.some((end) => end.timeline === timeline.id)),
-  );
-  const related = relatedHistories(histories, [...own, ...sources], local.site, isChosen(record));
-  if (afterBreak.length === 0 && isChosen(record)) return { staleness: undefined, own, related };
 
-  const uncompared = afterBreak.length === 0 || isChosen(record) ? record.uncompared : undefined;
-  const { index, revision } = uncompared ?? local;
-  const hasWritten = uncompared !== undefined && local.revision > uncompared.idleRevision;
+  // If the break is in the backup already, this directory is a copy from before the first upload.
+  const afterBreak = inEpoch(histories, state.epoch?.id);
+  const isBreakUploaded = afterBreak.length > 0;
+  const own = isBreakUploaded ? afterBreak : ownHistories(histories, local);
+
+  const replacedIds = checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
+  const sources = histories.filter(({ lineage }) =>
+    lineage.some(({ timeline }) => replacedIds.includes(timeline.id)),
+  );
+  const related = relatedHistories(histories, [...own, ...sources], local.site, isChosen);
+  if (isChosen && !isBreakUploaded) return { staleness: undefined, own, related };
+
+  // A break raises the index and the revision, which would hide that the backup is ahead of the data before it.
+  const comparesEarlierEnd = isChosen || !isBreakUploaded;
+  const end = (comparesEarlierEnd ? state.since : undefined) ?? local;
+
+  const proof = findProof(histories, { own, related }, { ...local, ...end });
+  if (proof === undefined) return { staleness: undefined, own, related };
+
+  const { history, relation, requiredIndex } = proof;
+  const { id, info } = history.tip;
+  const writer = info ? ` (${describeWriter(info)})` : "";
+  const hasWritten = "idleRevision" in end && local.revision > end.idleRevision;
+  const reason =
+    `timeline ${id}${writer} ${relation}: it reaches revision ${revisionOf(history)} (entry ${history.endIndex}), ` +
+    `and this data revision ${end.revision} (entry ${end.index})` +
+    (hasWritten ? `, after which it has accepted writes of its own up to revision ${local.revision}` : "");
+  const backupRevision = Math.max(...related.map(revisionOf));
+  return { staleness: { reason, backupRevision, requiredIndex }, own, related };
+}
+
+/** A history with writes that the member lacks. */
+interface Proof extends Pick<Staleness, "requiredIndex"> {
+  readonly history: History;
+  readonly relation: string;
+}
+
+function findProof(
+  histories: readonly History[],
+  { own, related }: Pick<Comparison, "own" | "related">,
+  { checkpoint, index, revision, forcedRevision = Infinity }: LocalHistory,
+): Proof | undefined {
   const epochs = [checkpoint.epoch, ...histories.map(epochOf)];
   const isCurrent = (history: History) => !epochs.some((epoch) => isReplacedBy(history, epoch));
-  const result = (history: History | undefined, relation: string, isContained: boolean): Comparison => {
-    if (history === undefined) return { staleness: undefined, own, related };
-    const { id, info } = history.tip;
-    const reason =
-      `timeline ${id}${info ? ` (${describeWriter(info)})` : ""} ${relation}: it reaches revision ${revisionOf(history)} ` +
-      `(entry ${history.endIndex}), and this data revision ${revision} (entry ${index})` +
-      (hasWritten ? `, after which it has accepted writes of its own up to revision ${local.revision}` : "");
-    return { staleness: { reason, isContained: isContained && !hasWritten }, own, related };
-  };
+  const current = related.filter(isCurrent);
+
   if (own.length === 0) {
-    const later = related.find((history) => isCurrent(history) && revisionOf(history) > revision);
-    return result(later, "is later than this data, and may belong to the same cluster", false);
+    const history = current.find((one) => revisionOf(one) > revision);
+    const relation = "is later than this data, and may belong to the same cluster";
+    return history && { history, relation, requiredIndex: 0 };
   }
-  if (own.some(isCurrent)) {
-    const isFork = (history: History) =>
-      !own.includes(history) && own.some(({ tip }) => tip.info?.clusterId === history.tip.info?.clusterId);
-    const { forcedRevision = Infinity } = local;
-    const fork = related.find((one) => isCurrent(one) && isFork(one) && revisionOf(one) >= forcedRevision);
-    if (fork) return result(fork, "is another history of this cluster", false);
-    const later = own.find((one) => isCurrent(one) && (one.endIndex > index || revisionOf(one) > revision));
-    return result(later, "continues this data", true);
+
+  if (!own.some(isCurrent)) {
+    const history = related.findLast((other) => own.some((one) => isReplacedBy(one, epochOf(other))));
+    const relation = "has replaced the history of this data";
+    return history && { history, relation, requiredIndex: Number.MAX_SAFE_INTEGER };
   }
-  const successor = related.findLast((history) => own.some((one) => isReplacedBy(one, epochOf(history))));
-  const isSaved = own.some((one) => one.endIndex >= index || revisionOf(one) >= revision);
-  return result(successor, "has replaced the history of this data", isSaved);
+
+  const clusterIds = own.map(({ tip }) => tip.info?.clusterId);
+  const forks = current.filter((one) => !own.includes(one) && clusterIds.includes(one.tip.info?.clusterId));
+  const fork = forks.find((one) => revisionOf(one) >= forcedRevision);
+  if (fork) return { history: fork, relation: "is another history of this cluster", requiredIndex: 0 };
+
+  const history = own.filter(isCurrent).find((one) => one.endIndex > index || revisionOf(one) > revision);
+  return history && { history, relation: "continues this data", requiredIndex: history.endIndex };
 }
 
 const inEpoch = (histories: readonly History[], id: string | undefined): History[] =>
   id ? histories.filter((history) => epochOf(history)?.id === id) : [];
 
 /** Takes the closest match. The epoch still identifies a history after retention has removed the checkpoint's timeline. */
-function ownHistories(
+export function ownHistories(
   histories: readonly History[],
-  { checkpoint, uniqueClusterId = "" }: LocalHistory,
+  { checkpoint, uniqueClusterId = "" }: Pick<LocalHistory, "checkpoint" | "uniqueClusterId">,
 ): History[] {
   const { written, epoch } = checkpoint;
   const matches = [

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
 import { loadInvalid } from "../config/testing/load.ts";
-import { silentLogger } from "../lib/logger.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
@@ -47,7 +46,7 @@ describe("--backup-to", () => {
   it("fails startup for an invalid target", async () => {
     for (const target of ["ftp://host/folder", "s3:/bucket/folder"]) {
       const config = configFromObject({ backupTo: target });
-      await assert.rejects(openBackups(config, silentLogger), {
+      await assert.rejects(openBackups(config), {
         message: new RegExp(`^invalid backup target "${target}"`),
       });
     }

@@ -6,7 +6,6 @@ import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
 import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
-import { HistoryGuard } from "../backup/history-guard.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { directoryOf } from "../backup/target-identity.ts";
@@ -18,6 +17,8 @@ import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { randomU32 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
+import { backupHistoryOf } from "../recovery/backup-history.ts";
+import type { MemberHooks } from "../recovery/host.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import { memberDirOf, names } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
@@ -28,7 +29,6 @@ import type { PeerPort } from "./peer-port.ts";
 export interface Backups extends BackupSource {
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
-  readonly guard: HistoryGuard;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -44,19 +44,17 @@ interface BackedUp {
   readonly server: EtcdServer;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly onFatal: (error: Error) => void;
+  readonly hooks: MemberHooks;
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
 }
 
 /** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
-export async function openBackups(config: Config, logger: Logger): Promise<Backups> {
+export async function openBackups(config: Config): Promise<Backups> {
   // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores nothing.
   const target = await openTarget(config.backupTo, config.backupKeyFile, true);
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
-  const guard = new HistoryGuard(config, target, logger);
   return {
-    guard,
     checkpoint: () => writer?.checkpointText ?? "",
     progress: () => writer?.progress,
     listRecoveryPoints() {
@@ -66,8 +64,7 @@ export async function openBackups(config: Config, logger: Logger): Promise<Backu
       return listing;
     },
     async start(running) {
-      await guard.watch(running.server);
-      writer = await startWriter(config, target, guard, running);
+      writer = await startWriter(config, target, running);
       return writer;
     },
   };
@@ -115,8 +112,7 @@ export const timelineSettingsOf = (config: Config) => ({
 async function startWriter(
   config: Config,
   target: EncryptedTarget,
-  guard: HistoryGuard,
-  { server, logger, metrics, peerPort, restored, onFatal }: BackedUp,
+  { server, logger, metrics, peerPort, restored, hooks }: BackedUp,
 ): Promise<BackupWriter> {
   if (isInDataDir(config)) {
     logger
@@ -163,7 +159,7 @@ async function startWriter(
       `${memberId} in ${clusterId}`,
     ),
     checkpoint: textFileAt(join(memberDirOf(resolve(config.dataDir)), names.checkpoint)),
-    history: { beforeUpload: () => guard.beforeUpload(server, onFatal), clear: () => guard.clear() },
+    history: backupHistoryOf({ config, target, server, hooks }),
     peerCheckpoints: () => peerCheckpoints(server, peerPort),
     member: { clusterId, memberId, ...timelineSettingsOf(config) },
     clock: systemClock,

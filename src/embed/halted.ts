@@ -20,11 +20,11 @@ import { openPorts } from "./listen.ts";
 import { openTls } from "./tls.ts";
 import { registerProblemMetric } from "./watch-problems.ts";
 
-/** Resolves when `stopped` does. @throws the system's error if a port cannot be bound. */
+/** Resolves when `untilStart` does. @throws the system's error if a port cannot be bound. */
 export async function serveHalted(
   { config, logger }: { readonly config: Config; readonly logger: Logger },
   cause: Error,
-  stopped: Promise<unknown>,
+  untilStart: () => Promise<void>,
 ): Promise<void> {
   const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
   logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
@@ -76,6 +76,6 @@ export async function serveHalted(
   };
   const tls = await openTls(config, logger, fixturesDirOf(config));
   const ports = await openPorts(config, logger, served, tls.client);
-  await stopped;
+  await untilStart();
   await ports.stop(0);
 }

@@ -9,7 +9,7 @@ import { configFromObject } from "../config/from-object.ts";
 import { createLogger } from "../lib/logger.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { openData } from "../server/datadir/open-data.ts";
-import { startMember } from "./member.ts";
+import { startUnsupervised } from "./testing/start-unsupervised.ts";
 
 describe("a server that cannot be started", () => {
   it("leaves nothing open", { timeout: 60_000 }, async () => {
@@ -19,7 +19,7 @@ describe("a server that cannot be started", () => {
     const url = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
     const config = configFromObject({ dataDir, listenClientUrls: url, advertiseClientUrls: url });
     try {
-      const starting = startMember({ config, logger: silentLogger, peers: false });
+      const starting = startUnsupervised({ config, logger: silentLogger, peers: false });
       await assert.rejects(starting, { code: "EADDRINUSE" });
       // Rejects if the data directory is still locked.
       await (await openData(config, silentLogger)).close();
@@ -40,7 +40,7 @@ describe("a server configured with port 0", () => {
       sink: { write: (line) => void lines.push(JSON.parse(line)) },
       wallMs: () => 0,
     });
-    const running = await startMember({ config, logger, peers: true });
+    const running = await startUnsupervised({ config, logger, peers: true });
     try {
       await running.started;
       const addressIn = (message: RegExp) =>
@@ -70,7 +70,7 @@ describe("a server that was removed from its cluster", () => {
       advertiseClientUrls: url,
     });
     let hasEnded = false;
-    const running = await startMember({ config, logger: silentLogger, peers: false });
+    const running = await startUnsupervised({ config, logger: silentLogger, peers: false });
     void running.removed.then(() => {
       hasEnded = true;
     });

@@ -6,7 +6,6 @@
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
 import { registerTransportMetrics } from "../api/grpc/transport-metrics.ts";
-import { backupOnEmptyOf } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Clock } from "../lib/clock.ts";
 import { type Logger, withProblems } from "../lib/logger.ts";
@@ -17,15 +16,16 @@ import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { systemMemory } from "../lib/runtime/system-memory.ts";
 import { whileWorking } from "../lib/service-status.ts";
+import type { MemberHooks, RecoveringMember } from "../recovery/host.ts";
 import type { ReplicatedLog } from "../replication/log.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
-import { recordBreak, recordSkippedBackup, StaleDataError } from "../server/datadir/history-record.ts";
+import { recordBreak } from "../server/datadir/history-state.ts";
 import { memberDirOf } from "../server/datadir/layout.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
-import { type DataDir, openData, recordForcedStart } from "../server/datadir/open-data.ts";
+import { type DataDir, openData, openExistingData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
@@ -46,12 +46,12 @@ import { openPorts } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
-import type { MemberRestorer } from "./restore-on-empty.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
 import type { SharedStart } from "./shared-host.ts";
 import type { SharedServer } from "./shared-server.ts";
 import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
+import { whileStarting } from "./startup-probes.ts";
 import { isSecure, openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 import { etcliteVersion } from "./version.ts";
@@ -76,8 +76,12 @@ export interface MemberOptions {
   readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
-  /** From `createRestorer`, if the member may restart within its process. */
-  readonly restorer?: MemberRestorer | undefined;
+  /** Let the recovery loop decide whether the member's data is current. */
+  readonly hooks: MemberHooks;
+  /** False if the backup target has a history or does not respond. Undefined if a new cluster starts empty, whatever it holds. */
+  readonly isTargetEmpty?: (() => Promise<boolean>) | undefined;
+  /** Set if this process has restored the backup. */
+  readonly restored?: AutomaticRestore | undefined;
   /** Replaces `--witness` in a local cluster. */
   readonly witnessStore?: WitnessStore | undefined;
   /** Set only for a member of a local cluster with fault injection. See cluster/DESIGN.md. */
@@ -95,7 +99,7 @@ export interface FaultHooks {
   readonly controlUrl: string | undefined;
 }
 
-export interface RunningMember {
+export interface RunningMember extends RecoveringMember {
   readonly server: RaftServer | SharedServer;
   readonly routes: GrpcRoutes;
   readonly metrics: Metrics;
@@ -103,65 +107,43 @@ export interface RunningMember {
   readonly clientPorts: readonly number[];
   /** The first client URL, such as `http://127.0.0.1:PORT`. */
   readonly endpoint: string;
-  /** Whether the member started from an existing WAL. */
-  readonly hadWal: boolean;
-  /** Resolves when the member has joined its cluster and serves all requests. */
-  readonly started: Promise<void>;
-  /** Resolves with the first unrecoverable error. The caller must then stop the member. */
-  readonly failed: Promise<Error>;
-  /** Returns that error, if there has been one. */
+  readonly problems: Problems;
+  /** Returns the error of `failed`, if there has been one. */
   failure(): Error | undefined;
-  /** Resolves when the member has been removed from its cluster. The caller must then stop it. */
-  readonly removed: Promise<void>;
-  /** Transfers leadership, completes in-flight requests and releases all resources. Idempotent. */
-  stop(): Promise<void>;
   /** Like `stop`, but without a leadership transfer, a lease checkpoint or a grace period. */
   abort(): Promise<void>;
 }
 
 /**
  * Starts a member and resolves when its listeners are open. With `--initial-cluster-state auto`, a member
- * without data opens them only after joining a cluster. Nothing is left open on failure.
+ * without data opens them only after joining a cluster. Resolves with "empty" instead of bootstrapping a cluster beside a backup.
+ * Nothing is left open then, or on failure. Only the recovery loop calls this: see `superviseMember`.
  * @throws ConfigError, a system error, or the signal's abort reason.
  */
-export async function startMember(options: MemberOptions): Promise<RunningMember> {
-  const { config, logger } = options;
+export async function startMember(options: MemberOptions): Promise<RunningMember | "empty"> {
+  const { config, logger, isTargetEmpty } = options;
+
   if (config.sharedLog !== "") {
     const withMetrics = { ...options, lastingMetrics: options.lastingMetrics ?? new Metrics() };
     const shared = await (await import("./shared-host.ts")).prepareShared(withMetrics);
     return startOn(withMetrics, shared.data, { shared });
   }
-  const restorer = options.restorer ?? (await createRestorer(options));
-  const forEmpty = backupOnEmptyOf(config) === "ignore" ? undefined : restorer;
-  try {
-    if (config.initialClusterState !== "auto") {
-      const data = await (forEmpty?.openData() ??
-        openData(config, logger, { volume: options.faults?.volume }));
-      return await startOn(options, data, { restored: restorer?.restored });
-    }
-    const { startAuto } = await import("./auto/auto-host.ts");
-    return await startAuto(options, forEmpty, (data, auto) =>
-      startOn(options, data, { auto, restored: restorer?.restored }),
-    );
-  } catch (error) {
-    if (!(error instanceof StaleDataError && error.data && restorer)) throw error;
-    await restorer.catchUp(error, error.data);
-    return startMember({ ...options, restorer, restartCause: undefined });
-  }
-}
 
-/** Undefined without `--backup-to`. */
-export async function createRestorer(
-  options: Pick<MemberOptions, "config" | "logger" | "signal">,
-): Promise<MemberRestorer | undefined> {
-  return options.config.backupTo === ""
-    ? undefined
-    : new (await import("./restore-on-empty.ts")).MemberRestorer(options);
+  if (config.initialClusterState === "auto") {
+    const { startAuto } = await import("./auto/auto-host.ts");
+    return startAuto(options, (data, auto) => startOn(options, data, { auto }));
+  }
+
+  if (isTargetEmpty !== undefined) {
+    const data = await openExistingData(config, logger);
+    if (data !== undefined) return startOn(options, data);
+    if (!(await whileStarting(config, logger, isTargetEmpty))) return "empty";
+  }
+  return startOn(options, await openData(config, logger, { volume: options.faults?.volume }));
 }
 
 /** At most one of `auto` and `shared` is set. */
 interface StartMode {
-  readonly restored?: AutomaticRestore | undefined;
   readonly auto?: AutoStart;
   readonly shared?: SharedStart;
 }
@@ -217,7 +199,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const tls = await openTls(config, logger, data.fixturesDir);
   const rootPassword = await readRootPassword(config);
   const backups =
-    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config, logger);
+    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
   await whileWorking(logger, "defragmenting", () => defragmentIfAboveThreshold(config, logger, data));
 
   const audit = await openAuditIfSet(startup);
@@ -235,7 +217,6 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   if (startup.restored) audit?.log.restored(startup.restored.details);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
-  shutdown.defer(() => backups?.guard.stop());
   shutdown.defer(() => backupWriter?.stop());
   const monitor = startMonitor(startup, server, peerPort);
   shutdown.defer(() => monitor?.stop());
@@ -275,6 +256,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     clientPorts: ports.clientPorts,
     endpoint: endpointOf(config, ports.clientPorts),
     hadWal: data.hasWal,
+    problems: logger.problems!,
     started,
     stop: () => shutdown.run(shutdownGraceMs),
     abort: () => shutdown.run(0),
@@ -356,7 +338,7 @@ function fillInPorts(urls: string[], ports: readonly number[]): void {
 }
 
 function serverOptions(
-  { config, logger, data, auto, metrics: registry, onFatal, onRemoved, faults }: Startup,
+  { config, logger, data, auto, metrics: registry, onFatal, onRemoved, faults, hooks }: Startup,
   advertiseClientUrls: readonly string[],
   peerPort: PeerPort | undefined,
   backups: Backups | undefined,
@@ -374,8 +356,7 @@ function serverOptions(
     identity: auto?.identity,
     validate: auto && peerPort && ((local, isForced) => auto.validate(local, peerPort.finder, isForced)),
     ...(memberDir !== undefined && {
-      checkBackup: (local) =>
-        backups?.guard.beforeStart(local) ?? recordSkippedBackup(memberDir, local).then(() => ({})),
+      checkBackup: hooks.beforeRaft,
       onBreak: (made) => recordBreak(memberDir, made),
       onForce: (state) => recordForcedStart(memberDir, state),
     }),

@@ -4,7 +4,7 @@ import { configFromObject } from "../config/from-object.ts";
 import { recordingLogger } from "../lib/testing/recording-logger.ts";
 import { TestCa } from "../transport/testing/test-ca.ts";
 import { TlsDir } from "../transport/tls/testing/tls-fixtures.ts";
-import { startMember } from "./member.ts";
+import { startUnsupervised } from "./testing/start-unsupervised.ts";
 
 let files: TlsDir;
 before(async () => {
@@ -22,7 +22,7 @@ async function countWarnings(listenPeerUrls: string, settings: object): Promise<
   const base = { listenClientUrls: url, advertiseClientUrls: url, bcryptCost: 4 };
   const config = configFromObject({ storageBackend: "memory", ...base, listenPeerUrls, ...settings });
   const logger = recordingLogger();
-  const running = await startMember({ config, logger, peers: true });
+  const running = await startUnsupervised({ config, logger, peers: true });
   try {
     await running.started;
     return logger.lines.filter(({ message }) => message.includes("peer port does not require")).length;

@@ -66,8 +66,6 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
     metrics: options.lastingMetrics,
     dependency: { name: storeNames.name, isDown: () => sharedMetrics.available.value !== 1 },
   });
-  // The clock's timers do not keep the process alive between two attempts to connect.
-  const keepAlive = setInterval(() => {}, 60_000);
   signal?.addEventListener("abort", closeStores);
   try {
     const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
@@ -86,7 +84,6 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
     throw error;
   } finally {
     signal?.removeEventListener("abort", closeStores);
-    clearInterval(keepAlive);
     await probes.stop(0);
   }
 }

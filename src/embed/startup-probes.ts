@@ -52,12 +52,5 @@ export async function openStartupProbes(
 /** Runs a long step of a start with the probes open. */
 export async function whileStarting<T>(config: Config, logger: Logger, step: () => Promise<T>): Promise<T> {
   const probes = await openStartupProbes(config, logger);
-  // The clock's timers do not keep the process alive, and there may be no listener.
-  const keepAlive = setInterval(() => {}, 60_000);
-  try {
-    return await step();
-  } finally {
-    clearInterval(keepAlive);
-    await probes.stop(0);
-  }
+  return step().finally(() => probes.stop(0));
 }

@@ -14,6 +14,9 @@ export const problemKinds = {
     "choose the data to keep, stop the members of the other cluster, and move their data directories aside",
   ),
   corruption: critical("repair or replace the member; see docs/operations/corruption.md"),
+  "stale-data": critical(
+    "start any member that is down; otherwise run one of the commands in this member's log",
+  ),
   replication: critical("read the member's log, and stop no other member"),
   "disk-stalled": critical("check the disk, and what else uses it"),
   "disk-full": critical("free disk space; the member then resumes by itself"),

@@ -59,8 +59,6 @@ import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./s
 /** How long a member that cannot reach its leader delays the error "future revision". */
 const catchUpMsMax = 500;
 
-type ProposalListener = (request: ProposedRequest, result: unknown) => void;
-
 export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
@@ -101,7 +99,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #clusterVersions: ClusterVersions;
   readonly #caughtUp = Promise.withResolvers<void>();
   readonly #removal = Promise.withResolvers<void>();
-  #proposalListener: ProposalListener | undefined;
   #isLearner = false;
   #hasFailed = false;
   #isStopping = false;
@@ -301,11 +298,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     });
   }
 
-  /** Sets or removes the one listener that is called whenever a proposal of this member has been applied successfully. */
-  watchProposals(listener: ProposalListener | undefined): void {
-    this.#proposalListener = listener;
-  }
-
   /** @see ReplicatedLog.readIndex */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
     const error = this.corruption.applyError;
@@ -467,7 +459,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     result: unknown,
   ): void {
     if (request === undefined) return;
-    if (!error) this.#proposalListener?.(request, result);
     this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
       this.machine.isPermitted(proposed),
     );

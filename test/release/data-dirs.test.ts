@@ -11,7 +11,7 @@ import { extract } from "tar";
 import { runUtl } from "../../src/cmd/etcdutl/main.ts";
 import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { configFromObject, type SettingsInput } from "../../src/config/from-object.ts";
-import { startMember } from "../../src/embed/member.ts";
+import { startUnsupervised } from "../../src/embed/testing/start-unsupervised.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
 import { repository } from "../framework/paths.ts";
 import { type Login, TestClient } from "../framework/test-client.ts";
@@ -35,7 +35,7 @@ async function withServer(
 ): Promise<void> {
   const config = configFromObject({ listenClientUrls: anyPort, advertiseClientUrls: anyPort, ...settings });
   const failed: Error[] = [];
-  const running = await startMember({ config, logger: silentLogger, peers: options.peers });
+  const running = await startUnsupervised({ config, logger: silentLogger, peers: options.peers });
   void running.failed.then((error) => failed.push(error));
   if (options.waits) await running.started;
   else running.started.catch(() => {}); // it waits for a leader that is never elected

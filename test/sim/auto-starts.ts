@@ -131,7 +131,7 @@ export const lostSite: StartSimulation = (options) =>
   simulate(options, 1 + (options.seed % 3), async (cluster, random) => {
     const { members } = cluster;
     const [backup, client] = [new SimBackup(random), new ClusterClient(cluster)];
-    for (const member of members) member.auto.backup = backup;
+    for (const member of members) member.backup = backup;
     const put = encodeRequest(KV.method.put, { key: bytesOf(backedUpKey) });
     /** The cluster that has the disks, and the last revision that any cluster has served. */
     let [current, revision] = [0n, 0];

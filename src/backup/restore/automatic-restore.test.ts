@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { readCatalog } from "../catalog.ts";
 import { beginMs, TestBackup } from "../testing/test-backup.ts";
-import { isTargetEmpty, quietMs, retryDelayMs } from "./automatic-restore.ts";
+import { isTargetEmpty, quietMs } from "./automatic-restore.ts";
 
 describe("automatic restore", () => {
   it("takes a target for empty only if it has no data, restorable or not", async () => {
@@ -33,18 +33,5 @@ describe("automatic restore", () => {
     assert.equal(quietMs(catalog, hourMs, beginMs + 24 * hourMs), 30_000);
     assert.equal(quietMs(catalog, hourMs, beginMs + hourMs), 2 * hourMs);
     assert.equal(quietMs(catalog, hourMs, 0), 3 * hourMs, "the clock is not set");
-  });
-
-  it("retries a cheap failure within a minute, and limits the traffic of costly ones", () => {
-    const attemptsOnFirstDay = (bytes: number) => {
-      let attempts = 0;
-      for (let ms = 0; ms < 86_400_000; ms += retryDelayMs(bytes, attempts)) attempts++;
-      return attempts;
-    };
-    assert.ok(retryDelayMs(0, 1) <= 1000);
-    assert.equal(retryDelayMs(0, 10_000), 60_000);
-    assert.ok(attemptsOnFirstDay(1e6) * 1e6 <= 105e6);
-    assert.equal(attemptsOnFirstDay(1e9), 4);
-    assert.equal(retryDelayMs(1e9, 4), 86_400_000);
   });
 });

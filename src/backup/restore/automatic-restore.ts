@@ -1,55 +1,62 @@
-/** Restores the latest recovery point without an operator, and retries until that succeeds. See ../DESIGN.md. */
+/** One attempt to restore the latest recovery point without an operator. See ../DESIGN.md. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { transferRetryMs } from "../../lib/backoff.ts";
 import { messageOf } from "../../lib/caught.ts";
+import type { LogFields } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import type { RestoreControl } from "../../replication/raft/auto/supervise-restore.ts";
-import type { ReplacedData } from "../../server/datadir/history-record.ts";
+import type { TaskControl } from "../../replication/raft/auto/supervise.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
 import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { grantPermit, hasPermit } from "../auth-permit.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
-import { revisionOf } from "../compare.ts";
+import type { Checkpoint } from "../checkpoint.ts";
+import { ownHistories, revisionOf } from "../compare.ts";
 import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
-import { planAutomaticRestore } from "../plan-restore.ts";
+import { planAutomaticRestore, type RestorePlan } from "../plan-restore.ts";
 import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
-import { describeWriter } from "../timeline-file.ts";
+import { describeWriter, type TimelineLink } from "../timeline-file.ts";
 import { type FirstTimeline, uploadFirstSnapshot } from "./first-snapshot.ts";
 import { MeteredTarget } from "./metered-target.ts";
-import { cacheBytes, type Restored, restoreBackup, revisionBump } from "./restore-backup.ts";
+import {
+  cacheBytes,
+  type Restored,
+  type RestoredStore,
+  restoreBackup,
+  revisionBump,
+} from "./restore-backup.ts";
 
 export interface AutomaticRestoreOptions {
-  /** Called for each attempt, so that a corrected key file takes effect. */
-  readonly openTarget: (wait?: OutageWait) => Promise<EncryptedTarget>;
+  readonly openTarget: (wait: OutageWait) => Promise<EncryptedTarget>;
   readonly member: NewMemberOptions;
   readonly timeline: FirstTimeline;
   readonly backupDelayMs: number;
   /** `--enable-authorization` */
   readonly enablesAuth: boolean;
-  /** Runs before each attempt. Resolves with false if there is nothing to restore; a rejection is the reason to wait. */
-  readonly isNeeded: (target: BackupTarget) => Promise<boolean>;
-  /** The ways out of a wait, for the log. */
-  readonly action: string;
-  /** Set if the member has data. It is set aside only when the restored data is complete. */
+  /** Set if the member has unusable data. That is set aside only when the restored data is complete. */
   readonly replaced?: ReplacedData | undefined;
-  /** Whether the first failure ends the restore, because the member may be able to serve without it. */
-  readonly triesOnce?: boolean | undefined;
+  /** Set if an outage or a failed upload should be waited out: the ways out of that wait, for the log. */
+  readonly waysOut?: LogFields | undefined;
 }
 
-/** Failed attempts transfer about this much in the long run, or one attempt's bytes if that is more. */
-const retryBytesPerDay = 100_000_000;
-const [dayMs, minuteMs] = [86_400_000, 60_000];
+export interface ReplacedData {
+  /** Identifies the only history that may replace the data. */
+  readonly checkpoint: Checkpoint;
+  /** That history must reach this revision. */
+  readonly revisionMin: number;
+}
+
+export interface FailedRestore {
+  readonly reason: string;
+  /** How much the attempt has transferred. */
+  readonly bytes: number;
+}
+
 /** Every valid snapshot is larger: it starts with bbolt's two meta pages. */
 const snapshotBytesMin = 2048;
-
-/** The delay after `failures` attempts in a row that each transferred `bytes`. It reaches its limit with the fourth. */
-export function retryDelayMs(bytes: number, failures: number): number {
-  const limitMs = Math.max(minuteMs, dayMs * Math.min(1, bytes / retryBytesPerDay));
-  return limitMs / 4 ** Math.max(0, 4 - failures);
-}
 
 /**
  * Whether no name shows that a key was ever written, and no file can be a snapshot, which may hold users. Stops listing at the first one.
@@ -74,79 +81,126 @@ export function quietMs({ histories }: Catalog, delayMs: number, wallMs: number)
 }
 
 /**
- * Creates the data directory of a single-member cluster, after the first snapshot of its history is in the target. Resolves with
- * undefined if there is nothing to restore.
- * @throws if the target's settings are invalid, or after `control.signal` is aborted.
+ * Creates the data directory of a single-member cluster, after the first snapshot of its history is in the target.
+ * Never rejects. After a failure, and after `control.signal` is aborted, any old data is unchanged.
  */
 export async function restoreAutomatically(
   options: AutomaticRestoreOptions,
-  control: RestoreControl,
-): Promise<Restored | undefined> {
-  const { member, timeline, action, replaced } = options;
-  const { signal, report, logger } = control;
-  const target = new MeteredTarget(await options.openTarget(), signal);
-  let step = "";
-  const progress = (next: string) => {
-    step = next;
-    report("restoring the backup", { target: target.location, step });
-  };
-  const wait = async (error: string, delayMs: number) => {
-    signal.throwIfAborted();
-    if (options.triesOnce) throw new Error(error);
-    const fields = { error, "retry-after-seconds": Math.ceil(delayMs / 1000), action };
-    report("waiting to restore the backup", { target: target.location, ...fields });
-    await sleep(delayMs, undefined, { signal });
-    progress(step);
-  };
-  const retry = async <T>(attempt: () => Promise<T>): Promise<T> => {
-    for (let [failures, lastBytes] = [0, 0]; ; ) {
-      const startBytes = target.bytes;
-      try {
-        return await attempt();
-      } catch (error) {
-        const bytes = target.bytes - startBytes;
-        // An attempt that came much further than the previous one failed for another reason.
-        [failures, lastBytes] = [bytes > 2 * lastBytes ? 1 : failures + 1, bytes];
-        await wait(messageOf(error), retryDelayMs(bytes, failures));
-      }
-    }
-  };
-  return retry(async () => {
-    progress("listing the target");
+  control: TaskControl,
+): Promise<Restored | FailedRestore> {
+  const attempt = new Attempt(options, control);
+  return attempt.run().catch((error: unknown) => ({ reason: messageOf(error), bytes: attempt.bytes }));
+}
+
+class Attempt {
+  readonly #options: AutomaticRestoreOptions;
+  readonly #control: TaskControl;
+  #target: MeteredTarget | undefined;
+  #step = "";
+
+  constructor(options: AutomaticRestoreOptions, control: TaskControl) {
+    this.#options = options;
+    this.#control = control;
+  }
+
+  get bytes(): number {
+    return this.#target?.bytes ?? 0;
+  }
+
+  async run(): Promise<Restored> {
+    const { member, timeline, replaced, backupDelayMs } = this.#options;
+    const { signal, logger, whenAllEmpty } = this.#control;
+
     // A request that finds the link down transfers nothing, so its delay starts at seconds even if it is large.
-    const opened = await options.openTarget((reason, bytes, failures) =>
-      wait(reason, Math.min(500 * 2 ** failures, retryDelayMs(bytes, 4))),
+    const opened = await this.#options.openTarget((reason, bytes, failures) =>
+      this.#wait(reason, Math.min(500 * 2 ** failures, transferRetryMs(4, bytes))),
     );
-    target.inner = opened;
-    if (!(await options.isNeeded(target))) return undefined;
+    const target = new MeteredTarget(opened, signal);
+    this.#target = target;
+
+    this.#report("listing the target");
     const catalog = await readCatalog(target, { skipSizes: true });
-    planAutomaticRestore(catalog, target.location, timeline.tokenDigest);
-    if (replaced?.revision && catalog.histories.every((history) => revisionOf(history) < replaced.revision))
-      throw new Error(`the backup does not reach revision ${replaced.revision}, which this member has`);
-    const watchMs = quietMs(catalog, options.backupDelayMs, systemClock.wallMs());
-    progress(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);
+    const plan = planAutomaticRestore(catalog, target.location, timeline.tokenDigest);
+    if (replaced !== undefined) checkOwnHistory(catalog, plan, replaced);
+
+    const watchMs = quietMs(catalog, backupDelayMs, systemClock.wallMs());
+    this.#report(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);
     await sleep(watchMs, undefined, { signal });
-    await control.whenAllEmpty();
+    await whenAllEmpty();
     await checkUnchanged(target, catalog);
-    progress("downloading");
-    const source = { target, catalog, goal: {}, timeline: undefined, bumpRevision: revisionBump, replaced };
-    return restoreBackup({ ...source, ...member, isAutomatic: true }, logger, async (store) => {
+
+    this.#report("downloading");
+    const source = { target, catalog, goal: {}, timeline: undefined, bumpRevision: revisionBump };
+    const destination = { ...member, isAutomatic: true, revisionMin: replaced?.revisionMin };
+    const startHistory = async (store: RestoredStore) => {
       // The download may have taken hours.
       await checkUnchanged(target, catalog);
-      const [keyId] = opened.keyIds;
-      const needsPermit =
-        keyId !== undefined && !options.enablesAuth && !(await hasAuthentication(store.dir));
-      if (needsPermit && opened.usesPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
-      const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
-      // A failed upload does not repeat the download.
-      return retry(async () => {
-        await control.whenAllEmpty();
-        progress("uploading the first snapshot of the new history");
+      return this.#startHistory(target, opened, store);
+    };
+    return restoreBackup({ ...source, ...destination }, logger, startHistory).finally(() =>
+      abandonAutomaticRestore(member),
+    );
+  }
+
+  /** Uploads the first snapshot. A failed upload is repeated without the download. */
+  async #startHistory(
+    target: MeteredTarget,
+    opened: EncryptedTarget,
+    store: RestoredStore,
+  ): Promise<TimelineLink> {
+    const { timeline, enablesAuth } = this.#options;
+    const { signal, whenAllEmpty } = this.#control;
+
+    const [keyId] = opened.keyIds;
+    const needsPermit = keyId !== undefined && !enablesAuth && !(await hasAuthentication(store.dir));
+    if (needsPermit && opened.usesPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
+
+    const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
+    for (let failures = 1; ; failures++) {
+      const startBytes = target.bytes;
+      try {
+        await whenAllEmpty();
+        this.#report("uploading the first snapshot of the new history");
         if (needsPermit) await grantPermit(target, keyId);
-        return upload();
-      });
-    }).finally(() => abandonAutomaticRestore(member));
-  });
+        return await upload();
+      } catch (error) {
+        await this.#wait(messageOf(error), transferRetryMs(failures, target.bytes - startBytes));
+      }
+    }
+  }
+
+  #report(step: string): void {
+    this.#step = step;
+    this.#control.report("restoring the backup", { target: this.#target?.location, step });
+  }
+
+  async #wait(error: string, delayMs: number): Promise<void> {
+    const { waysOut } = this.#options;
+    const { signal, report } = this.#control;
+    signal.throwIfAborted();
+    if (waysOut === undefined) throw new Error(error);
+
+    const fields = { error, "retry-after-seconds": Math.ceil(delayMs / 1000), ...waysOut };
+    report("waiting to restore the backup", { target: this.#target?.location, ...fields });
+    await sleep(delayMs, undefined, { signal });
+    this.#report(this.#step);
+  }
+}
+
+/** Another server may have written to the target, for example in a drill. Its data must never replace this member's. */
+function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, replaced: ReplacedData): void {
+  if (!ownHistories(histories, replaced).includes(history)) {
+    const { id, info } = history.tip;
+    const writer = info ? ` (${describeWriter(info)})` : "";
+    throw new Error(
+      `the latest history, timeline ${id}${writer}, is not known to be this member's: ` +
+        "choose one with `etclite utl backups`, and restore it with `etclite utl restore --replace --timeline`",
+    );
+  }
+
+  if (revisionOf(history) < replaced.revisionMin) {
+    throw new Error(`the backup does not reach revision ${replaced.revisionMin}`);
+  }
 }
 
 async function hasAuthentication(dir: string): Promise<boolean> {

@@ -17,8 +17,7 @@ export class MeteredTarget implements BackupTarget {
   readonly read = (name: string, options?: ReadOptions) => this.#count(this.inner.read(name, options));
   readonly create = (name: string, content: BackupContent, totalBytes: number, signal?: AbortSignal) =>
     this.inner.create(name, this.#count(content), totalBytes, signal);
-  /** May be replaced between transfers. */
-  inner: BackupTarget;
+  readonly inner: BackupTarget;
   readonly #signal: AbortSignal;
 
   constructor(inner: BackupTarget, signal: AbortSignal) {

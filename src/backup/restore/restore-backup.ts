@@ -13,7 +13,7 @@ import { Replay } from "../../replication/raft/replay.ts";
 import { idsAfter, storedMembers } from "../../replication/shared/members.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { shrinkBackend, syncFiles } from "../../server/datadir/create-backend.ts";
-import { newEpochId, type ReplacedData, writeHistoryRecord } from "../../server/datadir/history-record.ts";
+import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { names } from "../../server/datadir/layout.ts";
 import {
@@ -68,8 +68,10 @@ interface BackupSource {
    * revision is marked as compacted. 0 disables both the bump and the compaction.
    */
   readonly bumpRevision: number;
-  /** Set if a member restores the backup in the place of its own data. */
-  readonly replaced?: ReplacedData | undefined;
+  /** Set if a single member restores the backup in the place of its unusable data: the revision that the result must have. */
+  readonly revisionMin?: number | undefined;
+  /** Whether an operator restores the backup in the place of a member's data. */
+  readonly replacesData?: boolean | undefined;
   /** The data directory on the disk that receives the database. */
   readonly beside?: Inventory;
 }
@@ -130,7 +132,7 @@ export async function restoreBackup(
     );
     // The old cluster may run until the new one starts.
     if (written === undefined && options.bumpRevision > 0)
-      await writeHistoryRecord(dirname(dir), { epochId: epoch.id });
+      await writeHistoryState(dirname(dir), newEpoch(epoch.id));
     return { ...restored.position, cluster: cluster! };
   });
   return restored!;
@@ -181,24 +183,21 @@ async function buildStore(
         `revision ${goal.revision} is not in the backup: the cluster skipped it after its shared log had lost writes`,
       );
     }
-    const removed = source.replaced ? checkReplacement(backend, source.replaced) : [];
+    if (source.revisionMin !== undefined) checkReplacement(backend, source.revisionMin);
     const bumpRevision = bumpBeyond(catalog, revision, source.bumpRevision);
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
     const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
     // A cluster retires the record of a witness that it has removed. After any other restore, the original may still be running.
-    const witness = source.replaced && replay.witnessId !== undefined ? [removedRow(replay.witnessId)] : [];
+    const witness =
+      source.replacesData && replay.witnessId !== undefined ? [removedRow(replay.witnessId)] : [];
     // Alarms describe the old members' disks, and would make the new cluster reject requests.
     const alarms = [...rowsOf(backend, alarmBucket)].map(({ key }) => ({
       bucket: alarmBucket,
       key,
       value: undefined,
     }));
-    const position = await finalizeBackend(
-      backend,
-      [...members, ...removed, ...witness, ...alarms],
-      bumpRevision,
-    );
+    const position = await finalizeBackend(backend, [...members, ...witness, ...alarms], bumpRevision);
     const problem = reached.next
       ? undefined
       : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
@@ -208,25 +207,17 @@ async function buildStore(
   }
 }
 
-/**
- * Returns rows that mark the former members as removed, if the member did not wait for its peers before either.
- * @throws Error if the restored state is earlier than the member's own, whatever the target's names say, or has other voters.
- */
-function checkReplacement(
-  backend: Backend,
-  { revision, isForced, hasRemovedMembers }: ReplacedData,
-): MetaChange[] {
-  if (backend.position.revision < revision)
-    throw new Error(
-      `the backup ends at revision ${backend.position.revision}, and this member has revision ${revision}`,
-    );
-  const members = storedMembers(backend);
-  if (members.voters().length > 1 && !isForced) {
+/** @throws Error if the restored state is earlier than `revisionMin`, whatever the target's names say, or has other voters. */
+function checkReplacement(backend: Backend, revisionMin: number): void {
+  const { revision } = backend.position;
+  if (revision < revisionMin)
+    throw new Error(`the backup ends at revision ${revision}, and must reach ${revisionMin}`);
+
+  if (storedMembers(backend).voters().length > 1) {
     throw new Error(
       "the backup belongs to a cluster of several members: replace this member, or use --force-new-cluster if the others are gone",
     );
   }
-  return isForced || hasRemovedMembers ? members.members().map(({ id }) => removedRow(id)) : [];
 }
 
 /**

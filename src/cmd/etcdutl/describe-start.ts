@@ -1,20 +1,28 @@
 /** Runs the server's start decision on a stopped member, without changing anything and without contacting its peers. */
 
-import { HistoryGuard } from "../../backup/history-guard.ts";
 import { openTarget } from "../../backup/open-target.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import { backupOnEmptyOf, listsOneMember } from "../../config/bootstrap.ts";
+import { listsOneMember } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
+import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { silentLogger } from "../../lib/logger.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { isLostData } from "../../replication/raft/auto/validate-local-state.ts";
+import { compareAtStart } from "../../recovery/ask-backup.ts";
+import { decide } from "../../recovery/decide.ts";
+import type { BackupState, Facts } from "../../recovery/facts.ts";
+import { askWithin, initialFacts } from "../../recovery/loop.ts";
+import { failedWith } from "../../recovery/member-run.ts";
+import { policyOf } from "../../recovery/policy.ts";
+import { preview } from "../../recovery/preview.ts";
+import { describeWaysOut, waysOutOfStale } from "../../recovery/ways-out.ts";
+import type { VoterData } from "../../replication/raft/bootstrap.ts";
 import { revisionBound } from "../../replication/raft/break-history.ts";
 import { deriveMetadata, planSalvage } from "../../replication/raft/reconcile.ts";
+import { readHistoryState } from "../../server/datadir/history-state.ts";
 import type { Inventory } from "../../server/datadir/inventory.ts";
-import { planCatchUp, planRecovery, planStart } from "../../server/datadir/plan-start.ts";
+import { planStart } from "../../server/datadir/plan-start.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../../state/membership/conf-state-row.ts";
 import type { StoreReport } from "../../storage/backend/sqlite/check.ts";
 import { salvageWal } from "../../storage/wal/salvage.ts";
@@ -42,18 +50,26 @@ export async function describeStart(
     if (step.action === "open") return await describeOpen(found, config, step.isForced, database);
     if (step.action === "set aside") return { action: step.action, reason: step.reason };
     if (step.action !== "create") return { action: step.action, reason: reasons[step.action] };
-    const onEmpty = backupOnEmptyOf(config);
+    const { onEmpty } = policyOf(config);
     const backup =
       onEmpty === "ignore"
         ? ""
         : `; unless a peer has some or ${config.backupTo} is empty, the next step is: ${onEmpty}`;
     return { action: step.action, reason: `${found.member} has no data${backup}` };
   } catch (error) {
-    const recovery = isLostData(error) ? planRecovery(config) : "none";
-    const hasSource = config.sharedLog !== "" || !listsOneMember(config);
-    const actions = { none: "refuse", heal: "heal", rejoin: hasSource ? "rejoin" : "wait" };
-    return { action: actions[recovery], reason: (error as Error).message };
+    return describeFailure(config, error);
   }
+}
+
+/** The member is taken to have served, because `decide` leaves it to a start with `auto` or a shared log to rejoin by itself. */
+function describeFailure(config: Config, error: unknown): StartDescription {
+  const { action } = decide(initialFacts(policyOf(config), failedWith(error, true)));
+  const reason = messageOf(error);
+  if (action === "repair") return { action: "heal", reason };
+  if (action !== "rejoin") return { action: "refuse", reason };
+
+  const hasSource = config.sharedLog !== "" || !listsOneMember(config);
+  return { action: hasSource ? "rejoin" : "wait", reason };
 }
 
 async function describeOpen(
@@ -90,26 +106,67 @@ async function describeOpen(
     confState: confRow && confStateFromJson(confRow),
     metadata: log.metadata ?? deriveMetadata(rows, isForced ? config.name : undefined),
   });
-  let comparison = isSoleVoter || isForced ? "no backup is configured" : "the peers supply any later writes";
-  if ((isSoleVoter || isForced) && config.backupTo !== "") {
-    const guard = new HistoryGuard(
-      config,
-      await openTarget(config.backupTo, config.backupKeyFile, true),
-      silentLogger,
-    );
-    const revision = revisionBound(position.revision, log.entries);
-    const { staleness, silence } = await guard.inspect({
-      ...log.last,
-      revision,
-      appliedRevision: position.revision,
-      isForced,
-      clusterId: decodeLogMetadata(metadata).clusterId,
-      memberNames: [],
-    });
-    if (staleness)
-      return { action: planCatchUp(staleness, config), reason: `in the backup, ${staleness.reason}` };
-    comparison = silence ? `the backup was not compared: ${silence}` : "the backup has no later writes";
-  }
+
+  const data: VoterData = {
+    ...log.last,
+    revision: revisionBound(position.revision, log.entries),
+    appliedRevision: position.revision,
+    isForced,
+    isSoleVoter: isSoleVoter || isForced,
+    clusterId: decodeLogMetadata(metadata).clusterId,
+    memberNames: [],
+  };
   const wal = action === "keep" ? "the WAL continues the database" : `writes may be lost (${problem})`;
-  return { action: isForced ? "force" : "serve", reason: `${wal}, and ${comparison}` };
+  return describeLoaded(found, config, data, wal);
+}
+
+async function describeLoaded(
+  found: Inventory,
+  config: Config,
+  data: VoterData,
+  wal: string,
+): Promise<StartDescription> {
+  const loaded: Facts = {
+    ...initialFacts(policyOf(config), { state: "loaded", data }),
+    history: await readHistoryState(found.member),
+    backup: config.backupTo === "" ? { state: "disabled", wasUsed: false } : { state: "unasked" },
+  };
+  const first = decide(loaded);
+  const backup =
+    first.action === "ask backup" ? await askBackup(config, loaded, data, first.timeoutMs) : loaded.backup;
+  const { step, facts } = preview({ ...loaded, backup });
+
+  if (step.action === "keep") return { action: "keep", reason: `in the backup, ${step.warning.reason}` };
+  if (step.action === "wait") {
+    const waysOut = describeWaysOut(waysOutOfStale(config));
+    return { action: "wait", reason: `in the backup, ${step.reason}; ${waysOut}` };
+  }
+  return { action: data.isForced ? "force" : "serve", reason: `${wal}, and ${describeBackup(facts, data)}` };
+}
+
+function askBackup(
+  config: Config,
+  { history }: Facts,
+  data: VoterData,
+  timeoutMs: number,
+): Promise<BackupState> {
+  const compare = async (signal: AbortSignal) => {
+    const target = await openTarget(config.backupTo, config.backupKeyFile, true);
+    return compareAtStart({ config, target, history }, data, signal);
+  };
+  const keepAlive = setInterval(() => {}, timeoutMs);
+  const question = askWithin(systemClock, timeoutMs, compare);
+  return question.response.finally(() => {
+    question.cancel();
+    clearInterval(keepAlive);
+  });
+}
+
+function describeBackup({ backup }: Facts, { isSoleVoter }: VoterData): string {
+  if (!isSoleVoter) return "the peers supply any later writes";
+  if (backup.state === "disabled") return "no backup is configured";
+  if (backup.state === "silent") return `the backup was not compared: ${backup.reason}`;
+  return backup.state === "compared"
+    ? "the backup has no later writes"
+    : "the revision rises above the backup's";
 }

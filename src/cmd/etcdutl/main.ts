@@ -146,6 +146,23 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./utility.ts")).keygen(call),
     },
     {
+      use: "keep-data --data-dir {data dir}",
+      short: "Lets a member continue with its data, although its backup has writes that it lacks",
+      flags: [
+        {
+          ...text("data-dir", "Required. The data directory of a waiting or stopped member."),
+          isRequired: true,
+        },
+        {
+          name: "force-new-cluster",
+          kind: "bool",
+          default: false,
+          usage: "Remove the member's peers from the cluster at its next start. Required if it has any",
+        },
+      ],
+      run: async (call) => (await import("./keep-data.ts")).keepData(call),
+    },
+    {
       use: "mark-restored --shared-log {URL}",
       short: "Raises and compacts the revision of a shared log whose database has been restored",
       flags: [

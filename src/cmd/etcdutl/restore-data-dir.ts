@@ -10,7 +10,7 @@ import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared/snapshots.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
-import { newEpochId, writeHistoryRecord } from "../../server/datadir/history-record.ts";
+import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { formatId } from "../../state/membership/member.ts";
@@ -49,7 +49,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
       term: firstTerm,
       rows: clusterRows(cluster),
     });
-    await writeHistoryRecord(dirname(dir), { epochId: newEpochId() });
+    await writeHistoryState(dirname(dir), newEpoch(newEpochId()));
     return { ...imported, cluster };
   });
   const { revision, compactRevision, versions } = imported!;

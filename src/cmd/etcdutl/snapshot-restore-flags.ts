@@ -117,5 +117,11 @@ export const backupRestoreFlags: readonly Flag[] = [
     usage:
       "Continue from the restored revision and keep the older history, instead of bumping the revision. Watch clients may miss changes",
   },
+  {
+    name: "replace",
+    kind: "bool",
+    default: false,
+    usage: "If the data directory has data, move that into lost-<time> once the restored data is complete",
+  },
   ...destinationFlags,
 ];

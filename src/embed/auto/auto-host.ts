@@ -10,19 +10,22 @@ import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { policyOf } from "../../recovery/policy.ts";
 import { requestTimeoutMs } from "../../replication/log.ts";
 import {
   type AutoHost,
   type AutoStart,
+  type NetworkHost,
   runAutoBootstrap,
+  superviseEmpty,
 } from "../../replication/raft/auto/auto-bootstrap.ts";
 import { memoryRecord, recordFile } from "../../replication/raft/auto/bootstrap-record.ts";
 import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.ts";
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
+import type { SupervisedTask } from "../../replication/raft/auto/supervise.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
 import { fixturesDirOf, memberDirOf, names } from "../../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
-import { planRecovery } from "../../server/datadir/plan-start.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
@@ -32,59 +35,75 @@ import { settingsOf } from "../settings.ts";
 import { openStartupProbes } from "../startup-probes.ts";
 import { openPeerTls } from "../tls.ts";
 
+interface AutoOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly signal?: AbortSignal | undefined;
+  readonly restartCause?: Error | undefined;
+  readonly isTargetEmpty?: NetworkHost["isTargetEmpty"];
+}
+
 /**
- * Resolves with the result of `start`, which takes ownership of the data directory. If `start` rejects because the data is
- * unusable, the member rejoins under a new ID and `start` is called again.
+ * Resolves with the result of `start`, which takes ownership of the data directory, or with "empty" if the backup must be restored
+ * instead. If `start` rejects because the data is unusable, the member rejoins under a new ID and `start` is called again.
  * @throws the signal's abort reason if it is aborted first.
  */
 export async function startAuto<T>(
-  {
-    config,
-    logger,
-    signal,
-    restartCause,
-  }: { config: Config; logger: Logger; signal?: AbortSignal | undefined; restartCause?: Error | undefined },
-  restorer: AutoHost<DataDir, T>["restorer"],
+  options: AutoOptions,
   start: (data: DataDir, auto: AutoStart) => Promise<T>,
-): Promise<T> {
-  const log = logger.at("bootstrap");
-  const createNonce = () => randomBytes(16).toString("hex");
+): Promise<T | "empty"> {
+  const { config, logger, signal, restartCause } = options;
+  const network = networkHostOf(options);
   const host: AutoHost<DataDir, T> = {
+    ...network,
+    replacesData: policyOf(config).onUnusable === "rejoin",
+    open: () => openExistingData(config, logger),
+    prepareReplacement: (inUseBytes) => checkDiskSpaceForSnapshot(config, inUseBytes),
+    quarantine: async () =>
+      network.logger.warn("quarantined the old data", { dirs: await quarantineDataDir(config, new Date()) }),
+    start: async (data, auto) => start(data ?? (await openData(config, logger)), auto),
+  };
+
+  const started = await runAutoBootstrap(host, restartCause);
+  if (started === undefined) throw signal!.reason;
+  if (started === "empty") return started;
+
+  // The other files show the same, so a full disk need not stop the member.
+  if (!(await host.record.read())?.hasRun) await host.record.update({ hasRun: true }).catch(() => {});
+  return started;
+}
+
+/** Runs `task` for a member that `startAuto` has found empty. Resolves with undefined if it was cancelled. */
+export function superviseAuto<Result>(
+  options: AutoOptions,
+  task: SupervisedTask<Result>,
+): Promise<Result | undefined> {
+  return superviseEmpty(networkHostOf(options), task);
+}
+
+function networkHostOf({ config, logger, signal, isTargetEmpty }: AutoOptions): NetworkHost {
+  const dataDir = resolve(config.dataDir);
+  const createNonce = () => randomBytes(16).toString("hex");
+  return {
     flags: {
-      dataDir: resolve(config.dataDir),
+      dataDir,
       name: config.name,
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
       // Use the flag's literal value, so that a member with data does not wait for DNS.
       urlsByName: hrefs(parseInitialCluster(config.initialCluster)),
       token: config.initialClusterToken,
     },
-    replacesData: planRecovery(config) === "rejoin",
     record:
       config.storageBackend === "memory"
         ? memoryRecord(createNonce())
-        : recordFile(
-            () => nodeDisk,
-            memberDirOf(resolve(config.dataDir)),
-            names.bootstrapRecord,
-            createNonce,
-          ),
+        : recordFile(() => nodeDisk, memberDirOf(dataDir), names.bootstrapRecord, createNonce),
     clock: systemClock,
-    logger: log,
+    logger: logger.at("bootstrap"),
     isStopped: () => signal?.aborted === true,
-    restorer,
-    open: () => openExistingData(config, logger),
-    prepareReplacement: (inUseBytes) => checkDiskSpaceForSnapshot(config, inUseBytes),
-    quarantine: async () =>
-      log.warn("quarantined the old data", { dirs: await quarantineDataDir(config, new Date()) }),
+    isTargetEmpty,
     listen: () => openBootstrapListener(config, logger),
     discover: () => discover(config, logger),
-    start: async (data, auto) => start(data ?? (await openData(config, logger)), auto),
   };
-  const started = await runAutoBootstrap(host, restartCause);
-  if (started === undefined) throw signal!.reason;
-  // The other files show the same, so a full disk need not stop the member.
-  if (!(await host.record.read())?.hasRun) await host.record.update({ hasRun: true }).catch(() => {});
-  return started;
 }
 
 async function discover(config: Config, logger: Logger): ReturnType<AutoHost<unknown, unknown>["discover"]> {

@@ -6,7 +6,8 @@ import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import { MemoryVolume } from "../../server/datadir/memory-volume.ts";
-import { type FaultHooks, type RunningMember, startMember, witnessOf } from "../member.ts";
+import { type FaultHooks, type RunningMember, witnessOf } from "../member.ts";
+import { superviseMember } from "../supervise-member.ts";
 import type { MemoryWitness } from "./memory-witness.ts";
 import type { MemberStatus } from "./options.ts";
 import { Relay } from "./relay.ts";
@@ -41,6 +42,8 @@ export class LocalMember {
   /** The links in both directions. */
   readonly #links: Link[] = [];
   #running: RunningMember | undefined;
+  /** Stands for the member's process. Undefined while the member is killed. */
+  #process: { readonly stopping: AbortController; readonly ended: Promise<void> } | undefined;
   #state: MemberStatus["state"] = "killed";
   #hasStarted = false;
   #isPartitioned = false;
@@ -114,29 +117,47 @@ export class LocalMember {
     const { config, logger, hasPeers: peers, witness, onExit } = this.#options;
     const witnessStore = witness?.storeFor(() => this.isConnected);
     this.#state = "running";
-    const running = await startMember({
+
+    const stopping = new AbortController();
+    const listening = Promise.withResolvers<void>();
+    const ended = superviseMember({
       config,
       logger,
       peers,
-      signal,
       witnessStore,
       faults: this.#hooks,
-    }).catch((error) => {
+      signal: stopping.signal,
+      mayWait: () => false,
+      onServing: (member, isReady) => {
+        this.#running = member;
+        this.#hasStarted = isReady;
+        listening.resolve();
+      },
+    });
+
+    const cancel = () => stopping.abort(signal.reason);
+    signal.addEventListener("abort", cancel);
+    try {
+      signal.throwIfAborted();
+      await Promise.race([listening.promise, ended]);
+      if (stopping.signal.aborted) throw signal.reason;
+    } catch (error) {
+      cancel();
+      await ended.catch(() => {});
+      this.#running = undefined;
       this.#state = "killed";
       throw error;
-    });
-    this.#running = running;
-    const isCurrent = () => this.#running === running;
-    const onStarted = () => {
-      if (isCurrent()) this.#hasStarted = true;
-    };
-    // The start is rejected when the member is killed or has failed, and `failed` reports the latter.
-    running.started.then(onStarted, () => {});
-    void Promise.race([running.failed, running.removed]).then((failure) => {
-      if (!isCurrent()) return;
+    } finally {
+      signal.removeEventListener("abort", cancel);
+    }
+
+    const onEnded = (failure?: Error) => {
+      if (stopping.signal.aborted) return;
       if (failure === undefined) this.#state = "removed";
-      onExit(failure ?? undefined);
-    });
+      onExit(failure);
+    };
+    this.#process = { stopping, ended };
+    void ended.then(() => onEnded(), onEnded);
   }
 
   async admitClients(): Promise<void> {
@@ -145,19 +166,21 @@ export class LocalMember {
 
   /** Resets the connections before the server stops, so that neither clients nor peers receive anything from its shutdown. */
   async kill(): Promise<void> {
-    const running = this.#running;
+    const [running, process] = [this.#running, this.#process];
     this.#running = undefined;
+    this.#process = undefined;
     this.#hasStarted = false;
-    const wasRemoved = this.#state === "removed";
-    if (!wasRemoved) this.#state = "killed";
-    // A removed member still responds to the call that removed it.
-    else await running?.stop();
+    if (this.#state !== "removed") this.#state = "killed";
     const closed = this.#clients.close();
     // A partition also blocks the resets.
     for (const { from, to, relay } of this.#links)
       if (!from.#isPartitioned && !to.#isPartitioned) relay.reset();
     this.#clock.resume();
-    await Promise.all([closed, running?.abort()]);
+
+    // The abort comes first, because the loop would stop the member gracefully.
+    const aborted = running?.abort();
+    process?.stopping.abort();
+    await Promise.all([closed, aborted, process?.ended.catch(() => {})]);
   }
 
   pause(): void {
@@ -199,7 +222,10 @@ export class LocalMember {
   /** Stops the server and closes the relays. With `isGraceful`, a leader first checkpoints its leases. */
   async close(isGraceful: boolean): Promise<void> {
     try {
-      if (isGraceful) await this.#running?.stop();
+      if (isGraceful) {
+        this.#process?.stopping.abort();
+        await this.#process?.ended;
+      }
     } finally {
       const relays = this.#links.filter(({ from }) => from === this).map(({ relay }) => relay);
       await Promise.all([this.kill(), ...relays.map((relay) => relay.close())]);

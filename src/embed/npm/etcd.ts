@@ -13,7 +13,7 @@ import { configFromObject, type SettingsInput } from "../../config/from-object.t
 import type { LogLevel } from "../../lib/logger.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger } from "../callback-logger.ts";
-import { type RunningMember, startMember } from "../member.ts";
+import { EmbeddedMember } from "./embedded-member.ts";
 import { inProcessClient } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
@@ -30,7 +30,12 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
   /**
-   * Called on a fatal error, after which the server must be closed. The error is also the `cause` of later
+   * Lets `start` wait, as the binary does, for an operator or for an unreachable backup, and cancels that wait. Without it,
+   * `start` rejects with the reason instead.
+   */
+  readonly signal?: AbortSignal;
+  /**
+   * Called when the server has stopped because of an error that it cannot recover from. The error is also the `cause` of later
    * call failures.
    */
   readonly onFatal?: (error: Error) => void;
@@ -43,34 +48,28 @@ export class Etcd implements AsyncDisposable {
   readonly endpoint: string;
   /** An in-process client that bypasses the network. */
   readonly client: EtcdClient;
-  readonly #server: RunningMember;
+  readonly #server: EmbeddedMember;
   /** Open clients created by `clientAs`. */
   readonly #userClients = new Set<EtcdClient>();
   #closed: Promise<void> | undefined;
 
-  private constructor(server: RunningMember) {
+  private constructor(server: EmbeddedMember) {
     this.#server = server;
-    this.endpoint = server.endpoint;
+    this.endpoint = server.latest.endpoint;
     this.client = inProcessClient(this.#server, undefined);
   }
 
   /**
    * Starts a server and resolves when it is ready.
-   * @throws ConfigError for invalid options, or a system error.
+   * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
     checkRuntimeVersion();
-    const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
+    const { onLog, logLevel = "info", onFatal, signal, ...settings } = options;
     const config = configOf(settings);
     const logger = callbackLogger(onLog, logLevel);
     const peers = options.listenPeerUrls !== undefined;
-    const server = await startMember({ config, logger, peers });
-    void server.failed.then(onFatal);
-    await server.started.catch(async (error: unknown) => {
-      await server.stop();
-      throw error;
-    });
-    return new Etcd(server);
+    return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
   }
 
   /**
@@ -86,7 +85,7 @@ export class Etcd implements AsyncDisposable {
 
   /** Returns the metrics in the Prometheus text format. */
   metrics(): string {
-    return this.#server.metrics.expose();
+    return this.#server.latest.metrics.expose();
   }
 
   /** Completes in-flight requests and releases all resources. Idempotent. */
@@ -105,11 +104,13 @@ export class Etcd implements AsyncDisposable {
   }
 }
 
-function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal">): Config {
+function configOf({
+  memory,
+  ...settings
+}: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal" | "signal">): Config {
   if (memory !== true && settings.dataDir === undefined) {
     throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
   }
-  // Such a member must be able to restart itself, which would invalidate its in-process clients.
   if (settings.sharedLog) {
     throw new ConfigError(
       "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",

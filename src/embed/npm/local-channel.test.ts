@@ -9,7 +9,10 @@ describe("a call to the server in this process", () => {
     const stopped: GrpcHandler = { kind: "single", onRequest: (call) => call.fail(errors.stopped()) };
     const routes = new Map([["/etcdserverpb.KV/Put", stopped]]);
     const cause = new Error("disk I/O error");
-    const client = inProcessClient({ routes, failure: () => cause }, undefined);
+    const client = inProcessClient(
+      { routes, hasEnded: false, failure: () => cause, onChange: () => () => {} },
+      undefined,
+    );
     const message = "etcdserver: server stopped; the write may have been applied";
     await assert.rejects(client.kv.put("a", "1"), { message, cause });
     client.close();

@@ -17,9 +17,13 @@ import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 const peer: Peer = { address: "in-process", secure: true };
 
 export interface LocalServer {
-  readonly routes: GrpcRoutes;
+  /** Those of the current member. Undefined while it restarts, and after it has ended. */
+  readonly routes: GrpcRoutes | undefined;
+  readonly hasEnded: boolean;
   /** Returns the fatal error that stopped the server, if any. */
   failure(): Error | undefined;
+  /** Calls `listener` after each restart, and at the end. Returns a function that removes it. */
+  onChange(listener: () => void): () => void;
 }
 
 /** Creates a client for a server in this process. */
@@ -29,27 +33,59 @@ export function inProcessClient(server: LocalServer, user: User | undefined): Et
 
 class LocalChannel implements CallChannel {
   readonly endpoints = ["in-process"];
-  readonly isConnected = true;
   readonly connectError = undefined;
   latest: CallChannel["latest"];
   readonly #server: LocalServer;
   readonly #calls = new Set<ListenedCall>();
+  /** Wake the calls that wait for a restart. */
+  readonly #waiting = new Set<() => void>();
+  readonly #unsubscribe: () => void;
   #isClosed = false;
 
   constructor(server: LocalServer) {
     this.#server = server;
+    // As after a lost connection, watches and keep-alives then resume on the new member.
+    this.#unsubscribe = server.onChange(() => this.#endCalls(errors.stopped()));
+  }
+
+  get isConnected(): boolean {
+    return this.#server.routes !== undefined;
   }
 
   async open(path: string, listener: StreamListener, options: CallOptions = {}): Promise<OpenCall> {
-    return this.openNow(path, listener, options);
+    for (;;) {
+      const call = this.openNow(path, listener, options);
+      if (call !== undefined) return call;
+      await this.#untilRestarted(options);
+    }
   }
 
-  openNow(path: string, listener: StreamListener, options: CallOptions = {}): OpenCall {
+  /** Also resolves when the channel or the server is closed, or the signal is aborted. @throws EtcdError at the deadline. */
+  async #untilRestarted({ signal, deadlineMs }: CallOptions): Promise<void> {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const wake = () => resolve();
+    const expire = () => reject(errors.contextDeadlineExceeded());
+    const timer =
+      deadlineMs === undefined ? undefined : systemClock.after(deadlineMs - performance.now(), expire);
+    this.#waiting.add(wake);
+    signal?.addEventListener("abort", wake);
+
+    await promise.finally(() => {
+      timer?.cancel();
+      this.#waiting.delete(wake);
+      signal?.removeEventListener("abort", wake);
+    });
+  }
+
+  openNow(path: string, listener: StreamListener, options: CallOptions = {}): OpenCall | undefined {
     const { signal, deadlineMs } = options;
+    const { routes, hasEnded } = this.#server;
     if (this.#isClosed) throw new ConnectionClosingError();
     if (signal?.aborted) throw errors.contextCanceled();
+    if (hasEnded) throw this.#withFailure(errors.stopped());
+    if (routes === undefined) return undefined;
+
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
-    const { routes } = this.#server;
     const local = new LocalCall(routes, { path, metadata: metadataOf(options), peer, timeoutMs });
     const onAbort = () => call.abort(errors.contextCanceled());
     const wrappedListener: StreamListener = {
@@ -77,9 +113,13 @@ class LocalChannel implements CallChannel {
 
   close(): void {
     this.#isClosed = true;
-    for (const call of [...this.#calls]) {
-      call.abort(new ConnectionClosingError());
-    }
+    this.#unsubscribe();
+    this.#endCalls(new ConnectionClosingError());
+  }
+
+  #endCalls(error: EtcdError): void {
+    for (const call of [...this.#calls]) call.abort(error);
+    for (const wake of [...this.#waiting]) wake();
   }
 }
 
@@ -130,7 +170,7 @@ class ListenedCall implements OpenCall {
     this.#call.cancel();
   }
 
-  /** Fails the call with `error`, because the channel was closed or the caller's signal was aborted. */
+  /** Fails the call with `error`, because the channel was closed, the member has stopped or the caller's signal was aborted. */
   abort(error: EtcdError): void {
     if (this.#isFinished) return;
     this.cancel();

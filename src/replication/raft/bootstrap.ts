@@ -64,7 +64,7 @@ export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions
   readonly identity?: Identity | undefined;
   /** Called before Raft starts on existing data. Rejects to prevent the start. */
   readonly validate?: ((local: LocalState, isForced: boolean) => Promise<void>) | undefined;
-  /** Called next, if no peer can correct the data. Rejects to prevent the start. */
+  /** Called next, if the member is a voter. Rejects to prevent the start. */
   readonly checkBackup?: ((data: VoterData) => Promise<BackupCheck>) | undefined;
   /** Called before the first and after the last write of a forced start. */
   readonly onForce?: ((state: "forcing" | "forced") => Promise<void>) | undefined;
@@ -88,7 +88,7 @@ export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions
   readonly createNode?: (config: RaftConfig, start: RaftStart) => RawNode;
 }
 
-/** The data of a sole or forced voter. */
+/** The data of a voter. */
 export interface VoterData {
   /** The last entry, and an upper bound of the revision after it. */
   readonly index: number;
@@ -98,12 +98,15 @@ export interface VoterData {
   readonly clusterId: ClusterId;
   readonly memberNames: readonly string[];
   readonly isForced: boolean;
-  readonly hasRemovedMembers: boolean;
+  /** Whether no peer can supply writes that the data lacks. A forced start removes all peers. */
+  readonly isSoleVoter: boolean;
 }
 
 export interface BackupCheck extends BreakOptions {
   /** The backup has revisions that the member would otherwise issue again. */
   readonly mustBreak?: boolean;
+  /** The initial value for `ReplicatedLog.requireIndex`. */
+  readonly requiredIndex?: number;
 }
 
 /** What was found in the data directory. */
@@ -142,7 +145,7 @@ export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<Raft
       loaded = await load(opened, options);
     }
     if (forceNewCluster) await options.onForce?.("forced");
-    return await bootstrapWith(loaded, fresh, options);
+    return await bootstrapWith(loaded, fresh, { ...options, ...check });
   } catch (error) {
     await opened.wal.close().catch(() => {});
     throw error;
@@ -178,7 +181,7 @@ async function load({ wal, contents }: OpenedWal, options: RaftBootstrapOptions)
   };
 }
 
-/** Compares existing data with the peers, and then with the backup. Resolves with undefined if the peers decide what it lacks. */
+/** Compares existing data with the peers, and then with the backup. Resolves with undefined unless the member is a voter. */
 async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise<BackupCheck | undefined> {
   const { wal, contents, state } = loaded;
   const { cluster, confState } = state;
@@ -199,8 +202,8 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
     await markRecovering({ term: claim.term as Term, vote: cluster.localId });
   if (options.settings.auto && !isForced) checkNotRemoved(cluster);
   const { voters } = membersAfter(confState, contents.entries);
-  if (loaded.isFirst || !(isForced || (voters.size === 1 && voters.has(cluster.localId)))) return undefined;
-  const { last, revisionMax: revision, hasRemovedMembers } = local;
+  if (loaded.isFirst || !(isForced || voters.has(cluster.localId))) return undefined;
+  const { last, revisionMax: revision } = local;
   const memberNames = cluster.members().map(({ name }) => name);
   const data = {
     ...last,
@@ -209,7 +212,7 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
     clusterId: cluster.id,
     memberNames,
     isForced,
-    hasRemovedMembers,
+    isSoleVoter: isForced || voters.size === 1,
   };
   return (await options.checkBackup?.(data)) ?? {};
 }
@@ -218,7 +221,7 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
 async function bootstrapWith(
   { wal, contents, state, isFirst }: Loaded,
   fresh: Identity | undefined,
-  options: RaftBootstrapOptions,
+  options: RaftBootstrapOptions & BackupCheck,
 ): Promise<RaftMember> {
   const { logger } = options;
   const backend = options.stores.current;
@@ -239,6 +242,7 @@ async function bootstrapWith(
   });
   const createNode = options.createNode ?? ((config, from) => new RawNode(config, from));
   const node = createNode(raftConfigOf(localId, wal, options), start);
+  node.requireIndex(options.requiredIndex ?? 0);
   const remotes = identity?.remotes ?? [];
   return {
     state,

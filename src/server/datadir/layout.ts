@@ -47,7 +47,7 @@ export const layout = {
   storeId: ["id", "stores", "identity"],
   walId: ["owner", "log", "identity"],
   bootstrapRecord: ["bootstrap.json", "member", "identity"],
-  historyRecord: ["history.json", "member", "identity"],
+  historyState: ["history.json", "member", "identity"],
   soloClaim: ["solo.json", "member", "identity"],
   checkpoint: ["backup-checkpoint", "member", "identity"],
   recoveryPoints: ["backup-moments", "member", "identity"],

@@ -25,6 +25,8 @@ export interface NewMemberOptions extends MemberDirs {
   readonly initialClusterToken: string;
   /** Whether the server restores itself. */
   readonly isAutomatic?: boolean;
+  /** Whether an operator's restore may set existing data aside. An automatic one always may. */
+  readonly replacesData?: boolean | undefined;
 }
 
 export interface NewCluster {
@@ -59,7 +61,7 @@ export function createMemberDir(
 ): Promise<Member> {
   const makeCluster = (data?: string) => newCluster(options, data);
   return stageMember(
-    options,
+    { ...options, replaces: options.isAutomatic || options.replacesData },
     options.isAutomatic ? "automatic restore" : "restore",
     async ({ store, log, prepareWal }) => {
       // Report invalid flags before the slow work.

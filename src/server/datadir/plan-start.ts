@@ -1,14 +1,12 @@
 /**
- * Decides how a member starts. Every function here is pure; the server performs the result, and `utl check` prints it.
- * docs/operations/data-directory.md has the same rules as tables.
+ * Decides how the files of a data directory are brought into a state in which they can be opened. Every function here is pure;
+ * open-data.ts performs the result, and `utl check` prints it. What to do with the data is decided in recovery/.
  */
 import { createHash } from "node:crypto";
 import { join, resolve } from "node:path";
-import { backupOnEmptyOf, listsOneMember } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { databaseIn, etcdWalIn } from "./etcd-guard-file.ts";
-import type { Staleness } from "./history-record.ts";
 import { type Entry, entriesOfKind, hasEntry, type Inventory } from "./inventory.ts";
 import { names, type Operation, stagingDirOf } from "./layout.ts";
 
@@ -21,7 +19,7 @@ export type StartSettings = Pick<
 export type StartStep =
   | { readonly action: "discard restore" | "finish repair" | "convert" }
   | { readonly action: "set aside"; readonly entries: readonly Entry[]; readonly reason: string }
-  /** `error` is a LostDataError if `planRecovery` applies. */
+  /** `error` is a LostDataError if the data is unusable. */
   | { readonly action: "refuse"; readonly error: Error }
   /** There is no data. The peers and the backup decide whether the member bootstraps, joins or restores. */
   | { readonly action: "create" }
@@ -115,22 +113,4 @@ export function bindingError(found: Inventory, user?: string, acceptsMissingWal 
   const message = `the WAL in ${log} belongs to another data directory (${problem}): check --data-dir and --wal-dir, and that both disks are mounted`;
   if (storeId !== undefined || found.walUser !== user) return new Error(message);
   return new LostDataError(`${message}. If they are, remove ${walFile} to continue with this WAL`);
-}
-
-/**
- * What a member does about data that it cannot use. "rejoin" gets a copy from the peers or the shared log, and "heal" repairs the
- * data or restores the backup.
- */
-export function planRecovery(config: Config): "rejoin" | "heal" | "none" {
-  if (config.sharedLog !== "") return "rejoin";
-  if (!config.replaceCorruptData) return "none";
-  const isExplicit = config.backupOnEmpty === "restore" && backupOnEmptyOf(config) === "restore";
-  if (isExplicit && listsOneMember(config)) return "heal";
-  return config.initialClusterState === "auto" ? "rejoin" : "none";
-}
-
-/** What a sole or forced voter does if the backup has writes that it lacks. "keep" breaks the history. */
-export function planCatchUp({ isContained }: Staleness, config: Config): "restore" | "wait" | "keep" {
-  if (config.backupOnEmpty === "ignore") return "keep";
-  return isContained && backupOnEmptyOf(config) === "restore" ? "restore" : "wait";
 }

@@ -43,10 +43,7 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
 }
 
 /** @throws Error if a new `member` directory would put data on other disks than the operator has chosen. */
-export async function checkReplaceable(
-  { member, stores, log }: Inventory,
-  { walDir }: MemberDirs,
-): Promise<void> {
+async function checkReplaceable({ member, stores, log }: Inventory, { walDir }: MemberDirs): Promise<void> {
   const isPlain = stores === member && log === (walDir ?? join(member, names.wal));
   if (isPlain && !(await isSeparateDisk(member)) && !(await isSeparateDisk(join(member, names.wal)))) return;
   throw new Error(
@@ -55,16 +52,25 @@ export async function checkReplaceable(
 }
 
 /**
+ * Checks that `setMemberAside` would succeed, before a restore does its slow work.
+ * @throws DirInUseError if a server or tool uses the directory, or as `checkReplaceable` does.
+ */
+export async function checkStopped(dirs: MemberDirs): Promise<void> {
+  const found = await takeInventory(dirs);
+  await checkReplaceable(found, dirs);
+  if (await exists(found.member)) (await lockDir(found.member)).release();
+}
+
+/**
  * Makes way for a restored `member` directory, and returns where the old data is. After an interruption, the member has its old data,
  * perhaps with a shorter WAL, or none.
- * @throws DirInUseError if a server or tool uses the directory, or as `checkReplaceable` does.
+ * @throws as `checkStopped` does.
  */
 export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
   const found = await takeInventory(dirs);
   const { member, entries } = found;
   if (!(await exists(member))) return [];
-  await checkReplaceable(found, dirs);
-  (await lockDir(member)).release();
+  await checkStopped(dirs);
   const own = entries.filter(({ path }) => path.startsWith(member));
   if (!found.hasRun && own.every(({ kind, name }) => kind === "derived" || name === names.bootstrapRecord)) {
     await rm(member, { recursive: true });

@@ -23,7 +23,7 @@ import { Salvage } from "../../storage/backend/sqlite/salvage.ts";
 import { replaceWal, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
 import { databaseBytes, withSpaceFor } from "./copy-space.ts";
 import { syncFiles } from "./create-backend.ts";
-import { recordBreak } from "./history-record.ts";
+import { recordBreak } from "./history-state.ts";
 import type { Inventory } from "./inventory.ts";
 import { names, repairQuarantinePrefix } from "./layout.ts";
 import { type LockedDataDir, requireOwnWal } from "./open-stopped.ts";

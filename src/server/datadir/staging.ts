@@ -25,7 +25,7 @@ import {
   stagingNames,
 } from "./layout.ts";
 import { incompleteError } from "./plan-start.ts";
-import { setMemberAside } from "./quarantine.ts";
+import { checkStopped, setMemberAside } from "./quarantine.ts";
 import { bindWal, readBinding } from "./wal-binding.ts";
 
 /** @throws Error if another operation than `except` is running in `dataDir`, has failed or was interrupted. */
@@ -67,24 +67,24 @@ export async function abandonAutomaticRestore({ dataDir, walDir }: MemberDirs): 
 export interface StagedMember {
   readonly store: string;
   readonly log: string;
-  /** Must be called before the WAL is written. For an automatic restore, it sets the old data aside and returns where it is. */
+  /** Must be called before the WAL is written. With `replaces`, it sets the old data aside and returns where it is. */
   prepareWal(): Promise<string[]>;
 }
 
 /**
  * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files. If `build` rejects,
  * its output is removed and the data directory stays marked as incomplete. When root runs it, the output belongs to the owner of the data directory.
- * @throws Error with etcdutl's text if either directory already holds a member's data, except for an automatic restore.
+ * @throws Error with etcdutl's text if either directory already holds a member's data, unless it `replaces` that.
  */
 export async function stageMember<T>(
-  { dataDir, walDir }: MemberDirs,
+  { dataDir, walDir, replaces = false }: MemberDirs & { readonly replaces?: boolean | undefined },
   operation: Operation,
   build: (staged: StagedMember) => Promise<T>,
 ): Promise<T> {
   const [member, staging] = [memberDirOf(dataDir), stagingDirOf(dataDir, operation)];
   const paths = { stores: staging, log: walDir ?? join(staging, names.wal) };
-  const replaces = operation === "automatic restore";
-  if (!replaces) await rejectMember(dataDir);
+  if (replaces) await checkStopped({ dataDir, walDir });
+  else await rejectMember(dataDir);
   if (!replaces && walDir !== undefined && !(await readBinding(paths)).isBound) await rejectWal(walDir);
   const isRetry = await exists(staging);
   const locks = [await lockStagingDir(dataDir, operation)];

@@ -11,7 +11,8 @@ import { entries } from "../../../src/config/config.ts";
 import { gateEntries } from "../../../src/config/feature-gates.ts";
 import type { Option } from "../../../src/config/option.ts";
 import { loadValid, warnings } from "../../../src/config/testing/load.ts";
-import { type MemberOptions, startMember } from "../../../src/embed/member.ts";
+import type { MemberOptions } from "../../../src/embed/member.ts";
+import { startUnsupervised } from "../../../src/embed/testing/start-unsupervised.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { generateSecret } from "../../../src/transport/tls/cluster-secret.ts";
@@ -172,7 +173,7 @@ describe("a server with one flag", () => {
 
 async function serves(config: MemberOptions["config"]): Promise<void> {
   const failed: Error[] = [];
-  const running = await startMember({ config, logger: silentLogger, peers: false });
+  const running = await startUnsupervised({ config, logger: silentLogger, peers: false });
   void running.failed.then((error) => failed.push(error));
   await running.started;
   assert.ok(running.server.hasLeader);

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { loadValid } from "../../../src/config/testing/load.ts";
-import { startMember } from "../../../src/embed/member.ts";
 import { PeerPort } from "../../../src/embed/peer-port.ts";
+import { startUnsupervised } from "../../../src/embed/testing/start-unsupervised.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
@@ -37,7 +37,7 @@ async function firstRole(flag: string): Promise<string> {
     if (found !== undefined) role.resolve(found);
   };
   const logger = createLogger({ sink: { write }, wallMs: () => 0, level: "info" });
-  const running = await startMember({ config, logger, peers: true });
+  const running = await startUnsupervised({ config, logger, peers: true });
   void running.failed.then(role.reject);
   running.started.catch(() => {});
   try {

@@ -7,7 +7,8 @@ import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { configFromObject } from "../../../src/config/from-object.ts";
-import { type RunningMember, startMember } from "../../../src/embed/member.ts";
+import type { RunningMember } from "../../../src/embed/member.ts";
+import { startUnsupervised } from "../../../src/embed/testing/start-unsupervised.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk.ts";
 import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
@@ -52,7 +53,7 @@ class Member {
       unsafeNoFsync: true,
       ...settings,
     });
-    this.#server = await startMember({ config, logger: silentLogger, peers: "name" in settings });
+    this.#server = await startUnsupervised({ config, logger: silentLogger, peers: "name" in settings });
     void this.#server.failed.then((error) => this.fatal.push(error));
     running.add(this);
   }

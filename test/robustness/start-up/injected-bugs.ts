@@ -23,7 +23,7 @@ export const bugs: readonly Bug[] = [
   {
     rule: "nothing stale is served",
     check: "sequence/1/auto/restore old-image",
-    patch: ["backup/compare.ts", 'result(later, "continues', 'result(undefined, "continues'],
+    patch: ["backup/compare.ts", "one.endIndex > index || revisionOf(one) > revision", "one.endIndex < 0"],
   },
   {
     rule: "no revision repeats",

@@ -1,7 +1,7 @@
 /** An operator who knows only what a refusal says, and whose first attempt at each command is killed. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, watch } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, watch } from "node:fs";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
 import { retryUntilSuccess } from "../../framework/report.ts";
@@ -47,11 +47,7 @@ export class Operator {
   #remediesIn(text: string): [name: string, isNamed: boolean, follow: () => Promise<string | undefined>][] {
     const { size, backup } = this.#site.shape;
     const command = /`etclite utl restore (--from[^`]*)`/.exec(text)?.[1];
-    const runCommand = () => {
-      const path = /move (\S+) aside/.exec(text)?.[1];
-      if (path !== undefined) renameSync(path, mkdtempSync(`${path}.aside-`));
-      return this.utl("restore", ...command!.replaceAll("'", "").split(" "));
-    };
+    const runCommand = () => this.utl("restore", ...command!.replaceAll("'", "").split(" "));
     const restore = () => {
       this.moveAside();
       return backup === "none"
@@ -68,7 +64,7 @@ export class Operator {
       ["printed command", command !== undefined, runCommand],
       ["start", text.includes("start the server once"), async () => undefined],
       ["remove the flag", text.includes("without --force-new-cluster"), removeFlag],
-      ["start the peers", text.includes("start the missing members"), startPeers],
+      ["start the peers", /start the missing members|Start all members/.test(text), startPeers],
       ["join", text.includes("split brain"), async () => void this.moveAside()],
       ["replace", size > 1 && /replace (this|a cluster) member/.test(text), () => this.#replace()],
       [
@@ -113,6 +109,7 @@ export class Operator {
 
   /** Kills the command midway and repeats it. Resolves with its message if it fails. */
   async utl(...args: string[]): Promise<string | undefined> {
+    const idBefore = this.#storeId();
     const child = spawn(this.#site.binary, ["utl", ...args], { stdio: "ignore" });
     killOnExit(child);
     const exited = once(child, "exit");
@@ -120,9 +117,15 @@ export class Operator {
     child.kill("SIGKILL");
     if ((await exited)[0] === 0) return undefined;
     // A restore creates `member` with its last step.
-    if (args.includes("restore") && child.signalCode && existsSync(this.#member.path("id"))) return undefined;
+    const isRestored = args.includes("restore") && ![undefined, idBefore].includes(this.#storeId());
+    if (isRestored && child.signalCode) return undefined;
     const { status, stderr } = await exec(this.#site.binary, ["utl", ...args]);
     return status === 0 ? undefined : stderr;
+  }
+
+  #storeId(): string | undefined {
+    const path = this.#member.path("id");
+    return existsSync(path) ? readFileSync(path, "utf8") : undefined;
   }
 
   /** Resolves after a random number of changes in the data directory, or with `ended`. */

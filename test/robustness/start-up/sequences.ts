@@ -36,7 +36,6 @@ const steps = {
     rollBack(context);
     await force(context);
   },
-  /** A forced member is also empty if it is killed between setting stale data aside and installing the backup. */
   async "forced-lost-disk"(context: Context) {
     remove(context.site.first.dataDir);
     await force(context);
@@ -199,12 +198,16 @@ async function catchUpLate({ site, operator }: Context): Promise<void> {
     const others = operator.followed.filter((remedy) => !allowed.includes(remedy));
     assert.deepEqual(others, [], "an offline member must start");
   });
-  await until(
-    "the member catches up",
-    async () => (await site.first.keys()).join() === site.keys.join(),
-  ).catch(({ message }: Error) => {
+
+  // A sole voter now stops and waits for an operator. Any other member catches up from its peers.
+  const isCurrentOrWaiting = async () => {
+    const outcome = await site.first.outcome();
+    return typeof outcome === "string" || outcome.join() === site.keys.join();
+  };
+  await until("the member stops serving stale data", isCurrentOrWaiting).catch(({ message }: Error) => {
     throw new Violation("nothing stale is served", message);
   });
+  site.checkKeys(await operator.recover());
 }
 
 async function whileOffline(site: Site, body: () => Promise<void>): Promise<void> {

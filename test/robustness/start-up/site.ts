@@ -41,10 +41,10 @@ export interface Shape {
 }
 
 const refusal =
-  /^.*(member halted by|split brain|waiting to restore.*utl restore|cannot use its data[\s\S]*no member has usable data).*/m;
+  /^.*(member halted by|split brain|waiting to restore.*utl restore|waiting for an operator|cannot use its data[\s\S]*no member has usable data).*/m;
 
 /** A refusal only while no peer is running. */
-const waitForPeers = /^.*only when all its members respond.*/m;
+const waitForPeers = /^.*(only when all its members respond|a peer that does not respond may be serving).*/m;
 
 type Settings = Record<string, string | number | boolean>;
 

@@ -3,14 +3,19 @@
 import type { Logger } from "../../../src/lib/logger.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
-import { type AutoStart, runAutoBootstrap } from "../../../src/replication/raft/auto/auto-bootstrap.ts";
+import {
+  type AutoStart,
+  type NetworkHost,
+  runAutoBootstrap,
+  superviseEmpty,
+} from "../../../src/replication/raft/auto/auto-bootstrap.ts";
 import { recordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
 import type { AutoClient, AutoFlags, Unjoined } from "../../../src/replication/raft/auto/protocol.ts";
 import { SplitBrainMonitor } from "../../../src/replication/raft/auto/validate-local-state.ts";
 import type { RaftServer, RaftServerOptions } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
 import type { Network } from "./network.ts";
-import type { SimBackup, SimRestorer } from "./sim-backup.ts";
+import type { SimRestorer } from "./sim-backup.ts";
 import type { MemberHooks, SimMember } from "./sim-member.ts";
 
 const recordDir = "record";
@@ -45,50 +50,24 @@ export class SimAutoHost {
   monitor: SplitBrainMonitor | undefined;
   /** `--initial-cluster-token`. */
   token = "sim";
-  /** `--backup-to`. */
-  backup: SimBackup | undefined;
 
   constructor(options: SimAutoHostOptions) {
     this.#options = options;
   }
 
   /** Resolves with undefined if the member is stopped first. Rejects with the error that a process would exit with. */
-  async bootstrap(makeOptions: () => Promise<RaftServerOptions>): Promise<RaftServer | undefined> {
-    const { member, logger, random, hooks } = this.#options;
-    const flags = {
-      name: member.name,
-      peerUrls: [member.peerUrl],
-      urlsByName: member.initialCluster,
-      token: this.token,
-    };
-    const plain: AutoInputs = {
-      flags,
-      client: this.#client,
-      callers: () => this.#callers,
-      restorer: this.backup?.restorerOf(member),
-      patchStart: (start) => start,
-    };
-    const inputs = hooks.patchAuto?.(plain) ?? plain;
-    const { client, callers } = inputs;
-    const publish = (status: Unjoined | undefined) => {
-      this.status = status;
-    };
-    publish(undefined);
-    const { incarnation } = member;
+  bootstrap(
+    makeOptions: () => Promise<RaftServerOptions>,
+    cause: Error | undefined,
+  ): Promise<RaftServer | "empty" | undefined> {
+    const { member } = this.#options;
+    const inputs = this.#inputs();
+    this.status = undefined;
+
     return runAutoBootstrap<RaftServerOptions, RaftServer>(
       {
-        flags: inputs.flags,
+        ...this.#networkHost(inputs),
         replacesData: true,
-        record: recordFile(
-          () => (member.incarnation === incarnation ? member.disk : deadDisk),
-          recordDir,
-          "bootstrap.json",
-          () => `${member.name} ${random.below(2 ** 32)}`,
-        ),
-        clock: member.clock!,
-        logger,
-        isStopped: () => member.isStopping,
-        restorer: inputs.restorer,
         open: async () => {
           const options = await makeOptions();
           await member.disk.makeDir(recordDir);
@@ -100,17 +79,62 @@ export class SimAutoHost {
           this.restartCause = undefined;
           await member.disk.makeDir(recordDir);
         },
-        listen: async () => ({ publish, callers, close: async () => publish(undefined) }),
-        discover: async () => ({
-          urlsByName: flags.urlsByName,
-          client,
-          joinExisting: () => Promise.reject(new Error("all members run with auto")),
-        }),
         start: async (options, start) =>
-          this.#start(options ?? (await makeOptions()), inputs.patchStart(start), client),
+          this.#start(options ?? (await makeOptions()), inputs.patchStart(start), inputs.client),
       },
-      this.restartCause,
+      cause,
     );
+  }
+
+  /** Restores the backup, after `bootstrap` has found all members empty. */
+  async restore(): Promise<void> {
+    const inputs = this.#inputs();
+    await superviseEmpty(this.#networkHost(inputs), inputs.restorer!);
+  }
+
+  #inputs(): AutoInputs {
+    const { member, hooks } = this.#options;
+    const plain: AutoInputs = {
+      flags: {
+        name: member.name,
+        peerUrls: [member.peerUrl],
+        urlsByName: member.initialCluster,
+        token: this.token,
+      },
+      client: this.#client,
+      callers: () => this.#callers,
+      restorer: member.backup?.restorerOf(member),
+      patchStart: (start) => start,
+    };
+    return hooks.patchAuto?.(plain) ?? plain;
+  }
+
+  #networkHost({ flags, client, callers, restorer }: AutoInputs): NetworkHost {
+    const { member, logger, random } = this.#options;
+    const { incarnation, initialCluster } = member;
+    const publish = (status: Unjoined | undefined) => {
+      this.status = status;
+    };
+
+    return {
+      flags,
+      record: recordFile(
+        () => (member.incarnation === incarnation ? member.disk : deadDisk),
+        recordDir,
+        "bootstrap.json",
+        () => `${member.name} ${random.below(2 ** 32)}`,
+      ),
+      clock: member.clock!,
+      logger,
+      isStopped: () => member.isStopping,
+      isTargetEmpty: restorer?.isTargetEmpty,
+      listen: async () => ({ publish, callers, close: async () => publish(undefined) }),
+      discover: async () => ({
+        urlsByName: initialCluster,
+        client,
+        joinExisting: () => Promise.reject(new Error("all members run with auto")),
+      }),
+    };
   }
 
   async #start(options: RaftServerOptions, start: AutoStart, client: AutoClient): Promise<RaftServer> {

@@ -2,11 +2,13 @@
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
-import { noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
+import { type ClusterId, noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
-import type { Restorer } from "../../../src/replication/raft/auto/supervise-restore.ts";
+import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
+import type { VoterData } from "../../../src/replication/raft/bootstrap.ts";
 import { clusterRows } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
@@ -16,11 +18,16 @@ import type { SimMember } from "./sim-member.ts";
 
 export const backedUpKey = "key";
 
-export type SimRestorer = Restorer & { isReachable(): boolean };
+export interface SimRestorer extends SupervisedTask<void> {
+  isTargetEmpty(): Promise<boolean>;
+  isReachable(): boolean;
+}
 
 export class SimBackup {
   readonly #random: Prng;
   #latest: { readonly version: Version; readonly position: BackendPosition } | undefined;
+  /** The cluster that made the latest upload. */
+  #clusterId: ClusterId | undefined;
   isReachable = true;
 
   constructor(random: Prng) {
@@ -36,8 +43,24 @@ export class SimBackup {
     const backend = leader.stores!.current;
     const { position } = backend;
     const version = backend.versionAt(backedUpKey, position.revision);
-    if (this.isReachable && version && position.revision > (this.#latest?.position.revision ?? 0))
-      this.#latest = { version, position };
+    const isLater = position.revision > (this.#latest?.position.revision ?? 0);
+    if (!this.isReachable || version === undefined || !isLater) return;
+
+    this.#latest = { version, position };
+    this.#clusterId = leader.server!.cluster.id;
+  }
+
+  /** Never settles while the target is unreachable. */
+  compare({ clusterId, index }: VoterData): Promise<Comparison> {
+    if (!this.isReachable) return new Promise(() => {});
+
+    const end = clusterId === this.#clusterId ? this.#latest!.position : undefined;
+    if (end === undefined || end.appliedIndex <= index)
+      return Promise.resolve({ staleness: undefined, related: [] });
+
+    const reason = `the backup reaches entry ${end.appliedIndex}`;
+    const staleness = { reason, backupRevision: end.revision, requiredIndex: end.appliedIndex };
+    return Promise.resolve({ staleness, related: [] });
   }
 
   restorerOf(member: SimMember): SimRestorer {
@@ -47,7 +70,7 @@ export class SimBackup {
       isTargetEmpty: () => pause().then(() => this.isReachable && this.isEmpty),
       isReachable: () => this.isReachable,
       hasData: async () => false,
-      restore: async ({ signal, whenAllEmpty }) => {
+      run: async ({ signal, whenAllEmpty }) => {
         member.replaceDisk();
         const transfer = async () => {
           do {
@@ -62,6 +85,7 @@ export class SimBackup {
         const { disk, image, position } = await restoredDisks(member, version, this.#latest.position);
         await transfer();
         this.#latest = { version, position };
+        this.#clusterId = undefined;
         await pause();
         member.replaceDisk(disk, { stores: [image], unfinished: undefined });
       },

@@ -17,7 +17,11 @@ import { type DiskFault, FaultDisk } from "../../../src/lib/testing/fault-disk.t
 import type { RaftConfig } from "../../../src/raft/config.ts";
 import type { RaftStart } from "../../../src/raft/log/start.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";
+import type { RecoveringMember, MemberHooks as RecoveryHooks } from "../../../src/recovery/host.ts";
+import { runRecovery } from "../../../src/recovery/loop.ts";
+import { failedWith } from "../../../src/recovery/member-run.ts";
 import type { BootstrapStatus } from "../../../src/replication/raft/auto/protocol.ts";
+import { type HistoryState, inSync } from "../../../src/server/datadir/history-state.ts";
 import type { RaftServer, RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
 import { createServerMetrics } from "../../../src/state/metrics/server-metrics.ts";
@@ -38,7 +42,9 @@ import {
   type PairImages,
   type SimBackendPair,
 } from "./sim-backend-pair.ts";
+import type { SimBackup } from "./sim-backup.ts";
 import { SimPeers } from "./sim-peers.ts";
+import { SimRecoveryHost } from "./sim-recovery-host.ts";
 import type { SimWitness } from "./sim-witness.ts";
 
 export type SimServer = RaftServer | SharedServer;
@@ -91,6 +97,8 @@ export const tickMs = 100;
 export const electionTicks = 10;
 const shutdownGraceMs = 500;
 
+const never = (): Promise<never> => new Promise(() => {});
+
 export class SimMember implements Station {
   readonly name: string;
   peerUrl: string;
@@ -104,6 +112,13 @@ export class SimMember implements Station {
   #isRunning = false;
   /** Whether shutdown was requested and the process has not exited yet. */
   isStopping = false;
+  #stopping = new AbortController();
+  /** `--backup-to`. */
+  backup: SimBackup | undefined;
+  /** Stands for the file in the data directory. */
+  history: HistoryState = inSync;
+  /** Set while the process waits for an operator, because its backup has writes that it lacks. */
+  staleReason: string | undefined;
   peers: SimPeers | undefined;
   clock: MemberClock | undefined;
   server: SimServer | undefined;
@@ -195,21 +210,63 @@ export class SimMember implements Station {
   }
 
   async #run(incarnation: number): Promise<void> {
+    const { initialClusterState, logger } = this.#options;
+    const isAuto = initialClusterState === "auto";
+    this.#stopping = new AbortController();
+    this.staleReason = undefined;
+
+    const { signal } = this.#stopping;
+    const start = (hooks: RecoveryHooks, cause: Error | undefined) =>
+      this.#startServer(incarnation, hooks, cause);
+    const cause = isAuto ? this.auto.restartCause : undefined;
+    await runRecovery(
+      new SimRecoveryHost({ member: this, isAuto, logger, signal, start }),
+      cause && failedWith(cause, true),
+    );
+    if (this.incarnation === incarnation) this.crash("kill");
+  }
+
+  async #startServer(
+    incarnation: number,
+    recovery: RecoveryHooks,
+    cause: Error | undefined,
+  ): Promise<RecoveringMember | "empty"> {
     const { initialClusterState, hooks } = this.#options;
-    const open = () => this.#bootstrapOptions();
-    const server = hooks.startShared
-      ? await hooks.startShared(this, open)
-      : initialClusterState === "auto"
-        ? await this.auto.bootstrap(open)
-        : await createRaftServer(await open());
-    if (this.incarnation !== incarnation || !this.#isRunning) return;
-    if (server === undefined) {
-      this.crash("kill");
-      return;
-    }
+    let hadWal = false;
+    const open = async () => {
+      const options = await this.#bootstrapOptions();
+      hadWal = options.hasWal;
+      return { ...options, checkBackup: recovery.beforeRaft };
+    };
+
+    let server: SimServer | "empty" | undefined;
+    if (hooks.startShared) server = await hooks.startShared(this, open);
+    else if (initialClusterState === "auto") server = await this.auto.bootstrap(open, cause);
+    else server = await createRaftServer(await open());
+
+    if (this.incarnation !== incarnation || !this.#isRunning) return never();
+    if (server === undefined) throw this.#stopping.signal.reason;
+    if (server === "empty") return server;
+
+    this.#serve(server);
+    const stop = async () => {
+      // In-flight calls get a grace period, during which the member participates normally.
+      await new Promise<void>((resolve) => this.clock?.after(shutdownGraceMs, resolve));
+      await this.stop();
+    };
+    const started = server.start().catch((error: unknown) => {
+      if (this.incarnation === incarnation && this.#isRunning) hooks.onFatal(this, asError(error));
+      return never();
+    });
+    return { server, hadWal, started, failed: never(), removed: never(), stop };
+  }
+
+  #serve(server: SimServer): void {
+    const { network, hooks } = this.#options;
     this.server = server;
     const routes = createRoutes(server, new HealthStatus());
-    this.#options.network.register(server.cluster.localId, this);
+    network.register(server.cluster.localId, this);
+
     if (hooks.startShared) {
       // As with the real listeners, clients wait until the member has joined.
       void server.caughtUp.then(() => {
@@ -220,11 +277,6 @@ export class SimMember implements Station {
       hooks.onServer(server as RaftServer, this);
       this.#scheduleRedial();
     }
-    const started = server.start();
-    if (!this.isStopping) return started;
-    // In-flight calls get a grace period, during which the member participates normally.
-    await new Promise<void>((resolve) => this.clock?.after(shutdownGraceMs, resolve));
-    return this.stop();
   }
 
   bootstrapStatus(caller: MemberId): BootstrapStatus {
@@ -274,6 +326,7 @@ export class SimMember implements Station {
     this.#disk = disk;
     this.#images = images;
     this.#image = undefined;
+    this.history = inSync;
     this.hasLostWrites = false;
     this.id = undefined;
   }
@@ -323,7 +376,7 @@ export class SimMember implements Station {
   async stop(): Promise<void> {
     const { server, incarnation } = this;
     this.isStopping = true;
-    if (server === undefined) return;
+    if (server === undefined) return this.#stopping.abort();
     await server.stop();
     if (this.incarnation === incarnation) this.crash("kill");
   }

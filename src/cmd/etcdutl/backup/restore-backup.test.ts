@@ -179,7 +179,6 @@ describe("a restore from a backup", () => {
       await server.endFile();
     };
     await write();
-    const [abort, errors] = [new AbortController(), [] as unknown[]];
     const target = new EncryptedTarget(server.target, undefined);
     const read = target.read.bind(target);
     target.read = async function* (name) {
@@ -194,21 +193,18 @@ describe("a restore from a backup", () => {
       timeline: { memberName: "b" },
       enablesAuth: false,
       backupDelayMs: 0,
-      action: "",
     };
-    const restoring = restoreAutomatically(
-      { ...settings, openTarget: async () => target, isNeeded: async () => true },
+    const result = await restoreAutomatically(
+      { ...settings, openTarget: async () => target },
       {
-        signal: abort.signal,
+        signal: new AbortController().signal,
         logger: silentLogger,
         whenAllEmpty: async () => {},
-        report(_, { error }) {
-          if (error !== undefined) abort.abort(errors.push(error));
-        },
+        report() {},
       },
     );
-    await assert.rejects(restoring);
-    assert.match(errors.join(), /still growing/);
+    assert.ok("reason" in result);
+    assert.match(result.reason, /still growing/);
     assert.equal((await readCatalog(target)).timelines.size, 1);
   });
 

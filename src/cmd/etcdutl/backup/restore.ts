@@ -41,8 +41,11 @@ export async function restore(call: CommandCall): Promise<number> {
       goal,
       timeline: flags.string("timeline") || flags.string("branch") || undefined,
       bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
+      replacesData: flags.bool("replace"),
     };
     if ("sharedLog" in destination) {
+      if (source.replacesData)
+        throw new Error("--replace does not apply to a shared log: restore into a new one");
       const restored = await createSharedLog(destination, logger, (dir) => restoreStore(source, dir, logger));
       output.out(textOf(restored, "the shared log", goal));
     } else {

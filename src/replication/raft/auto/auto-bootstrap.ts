@@ -19,7 +19,7 @@ import {
   type ResolveOptions,
   resolveIdentity,
 } from "./resolve-identity.ts";
-import { type Restorer, superviseRestore } from "./supervise-restore.ts";
+import { type SupervisedTask, supervise } from "./supervise.ts";
 import {
   isLostData,
   type LocalState,
@@ -50,8 +50,8 @@ export interface AutoHost<Data, Server> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isStopped: () => boolean;
-  /** Undefined if a new cluster starts empty, whatever a backup holds. */
-  readonly restorer?: Restorer | undefined;
+  /** False if the backup target has a history or does not respond. Undefined if a new cluster starts empty, whatever it holds. */
+  readonly isTargetEmpty?: (() => Promise<boolean>) | undefined;
   /** Resolves with undefined if the data directory has no data. */
   open(): Promise<Data | undefined>;
   /** Rejects if the disk lacks space for a copy of the cluster's data beside the unusable data, whose size a running member passes. */
@@ -65,12 +65,18 @@ export interface AutoHost<Data, Server> {
   start(data: Data | undefined, start: AutoStart): Promise<Server>;
 }
 
+/** The part of a host that talks to the peers before Raft runs. */
+export type NetworkHost = Pick<
+  AutoHost<unknown, unknown>,
+  "flags" | "record" | "clock" | "logger" | "isStopped" | "isTargetEmpty" | "listen" | "discover"
+>;
+
 type State<Data, Server> =
   | { readonly name: "opening" }
   /** The data directory is empty: bootstrap a cluster or join one. */
   | { readonly name: "unjoined" }
-  /** All members are empty, and the backup target may not be: restore it as a single-member cluster. */
-  | { readonly name: "restoring" }
+  /** All members are empty, and the backup target may not be. The caller may restore it as a single-member cluster. */
+  | { readonly name: "empty" }
   /** The data is unusable: join under a new ID, then quarantine it. */
   | { readonly name: "replacing"; readonly cause: Error }
   /** Validates existing data against the peers, and starts the server. */
@@ -79,18 +85,18 @@ type State<Data, Server> =
   | { readonly name: "stopped" };
 
 /**
- * Resolves with the result of `host.start`, or with undefined if the member is stopped first.
+ * Resolves with the result of `host.start`, with "empty" in that state, or with undefined if the member is stopped first.
  * @param restartCause Why the data is unusable, if that is already known.
  * @throws any error of the host, except lost data while `replacesData` is set.
  */
 export async function runAutoBootstrap<Data, Server>(
   host: AutoHost<Data, Server>,
   restartCause?: Error,
-): Promise<Server | undefined> {
+): Promise<Server | "empty" | undefined> {
   let state: State<Data, Server> = restartCause
     ? { name: "replacing", cause: restartCause }
     : { name: "opening" };
-  while (state.name !== "started" && state.name !== "stopped") {
+  while (state.name !== "started" && state.name !== "empty" && state.name !== "stopped") {
     host.logger.debug("auto bootstrap state", { state: state.name });
     try {
       state = await step(host, state);
@@ -100,12 +106,32 @@ export async function runAutoBootstrap<Data, Server>(
       else throw error;
     }
   }
-  return state.name === "started" ? state.server : undefined;
+  if (state.name === "stopped") return undefined;
+  return state.name === "started" ? state.server : "empty";
+}
+
+/** Runs `task` in the state "empty": the peers see an empty member, and one that has data cancels it. See `supervise`. */
+export async function superviseEmpty<Result>(
+  host: NetworkHost,
+  task: SupervisedTask<Result>,
+): Promise<Result | undefined> {
+  const run = (options: ResolveOptions) => {
+    const status = { nonce: "", hasData: false, decision: undefined, claim: undefined };
+    options.listener.publish({ kind: "unjoined", ...statusHeader(options.flags), ...status });
+    return supervise(task, host, () => pollPeerData(options));
+  };
+
+  try {
+    return await listening(host, false, run);
+  } catch (error) {
+    if (error instanceof ShutdownRequestedError) return undefined;
+    throw error;
+  }
 }
 
 async function step<Data, Server>(
   host: AutoHost<Data, Server>,
-  state: Exclude<State<Data, Server>, { name: "started" | "stopped" }>,
+  state: Exclude<State<Data, Server>, { name: "started" | "empty" | "stopped" }>,
 ): Promise<State<Data, Server>> {
   switch (state.name) {
     case "opening": {
@@ -114,15 +140,8 @@ async function step<Data, Server>(
     }
     case "unjoined": {
       const identity = await listening(host, false, resolveIdentity);
-      return identity === undefined ? { name: "restoring" } : { name: "starting", identity };
+      return identity === undefined ? { name: "empty" } : { name: "starting", identity };
     }
-    case "restoring":
-      await listening(host, false, (options) => {
-        const status = { nonce: "", hasData: false, decision: undefined, claim: undefined };
-        options.listener.publish({ kind: "unjoined", ...statusHeader(options.flags), ...status });
-        return superviseRestore(host.restorer!, host, () => pollPeerData(options));
-      });
-      return { name: "opening" };
     case "replacing": {
       host.logger.error("this member cannot use its data, and requests a copy from its peers", {
         error: state.cause.message,
@@ -157,8 +176,8 @@ async function step<Data, Server>(
 }
 
 /** Calls `run` with the bootstrap listener open. @throws ShutdownRequestedError if it has no result because of a shutdown. */
-async function listening<Data, T>(
-  host: AutoHost<Data, unknown>,
+async function listening<T>(
+  host: NetworkHost,
   hasData: boolean,
   run: (options: ResolveOptions) => Promise<T>,
 ): Promise<T> {

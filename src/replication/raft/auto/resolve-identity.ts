@@ -26,7 +26,7 @@ import {
   tokenDigest,
   type Unjoined,
 } from "./protocol.ts";
-import type { PeerData, Restorer } from "./supervise-restore.ts";
+import type { PeerData } from "./supervise.ts";
 
 /**
  * Minimum time to listen for running members before bootstrapping a cluster. They redial an absent member at
@@ -61,7 +61,8 @@ export interface ResolveOptions {
    * @throws unless that cluster has exactly the peer URLs of `--initial-cluster`.
    */
   readonly joinExisting: (peerUrls: readonly string[]) => Promise<Identity>;
-  readonly restorer?: Pick<Restorer, "isTargetEmpty"> | undefined;
+  /** See `AutoHost.isTargetEmpty`. */
+  readonly isTargetEmpty?: (() => Promise<boolean>) | undefined;
 }
 
 /** The result of one round: an identity, or log fields that explain the wait. */
@@ -80,7 +81,7 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     const callers = await unlistedCallers(options);
     const mayDecide = clock.monotonicMs() - openedMs >= listenMs && callers.length === 0;
     const own = mayDecide && !hasData && !decision ? decide(flags, nonce, peers) : undefined;
-    if (own !== undefined && (await options.restorer?.isTargetEmpty()) === false) return undefined;
+    if (own !== undefined && (await options.isTargetEmpty?.()) === false) return undefined;
     const identity = hasData ? undefined : await tryBootstrap(options, record, peers, own);
     if (identity !== undefined) return identity;
     const outcome = (await tryJoinExisting(options, peers)) ?? (await tryJoin(options, peers));

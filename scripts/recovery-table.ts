@@ -1,0 +1,162 @@
+/** Generates docs/reference/recovery.md from the recovery decision. Run it with Bun; test/e2e/docs checks that the page is current. */
+import { writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import type { Config } from "../src/config/config.ts";
+import { configFromObject } from "../src/config/from-object.ts";
+import type { Facts, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
+import { policyOf } from "../src/recovery/policy.ts";
+import { preview } from "../src/recovery/preview.ts";
+import {
+  ahead,
+  behind,
+  clusterVoter,
+  current,
+  error,
+  factsOf,
+  failed,
+  loaded,
+  serving,
+  silent,
+  starting,
+  uncompared,
+} from "../src/recovery/testing/examples.ts";
+
+export const pagePath = fileURLToPath(new URL("../docs/reference/recovery.md", import.meta.url));
+
+type Situation = readonly [description: string, facts: Facts];
+type Column = readonly [heading: string, settings: Partial<Config>];
+
+const empty = factsOf({ state: "empty" });
+const restore = { reason: "", bytes: 0 };
+const unrepaired = (repair: RepairFailure["kind"]) => ({ kind: repair, reason: "", revision: 90 });
+
+function comparedLate(revision: number): Facts {
+  const upload: PendingUpload = { history: uncompared, comparison: ahead, revision, isSoleVoter: true };
+  return factsOf(serving({ upload, revision }));
+}
+
+const single: readonly Situation[] = [
+  ["No data, and the target has a backup or is unreachable", empty],
+  ["The backup has nothing that the data lacks", factsOf(loaded(), { backup: current })],
+  ["The backup has later or other writes", factsOf(loaded(), { backup: ahead })],
+  ["No response within 3 s (15 s if forced)", factsOf(loaded(), { backup: silent })],
+  ["The same, after a start that found later writes", factsOf(loaded(), { backup: silent, history: behind })],
+  ["A late response has such writes; the member has accepted none", comparedLate(100)],
+  ["The same, but it has accepted writes", comparedLate(101)],
+  ["The database cannot be opened", factsOf(failed())],
+  ["The WAL does not continue the database", factsOf(failed({ kind: "lost data" }))],
+  ["A row has been corrupt for 10 s", factsOf(serving({ corruption: error }))],
+];
+
+const healing: readonly Situation[] = [
+  ["A repair would lose a key or the last writes", factsOf(failed({ repair: unrepaired("loses keys") }))],
+  [
+    "The backup is no better, and a repair keeps every key",
+    factsOf(failed({ repair: unrepaired("loses last writes"), restore })),
+  ],
+  [
+    "Neither works, but the member could serve",
+    factsOf(failed({ repair: unrepaired("loses keys"), restore, servedRevision: 100 })),
+  ],
+  ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), restore }))],
+  [
+    "A disk is missing, full or locked, or the member has peers",
+    factsOf(failed({ repair: unrepaired("blocked") })),
+  ],
+];
+
+const cluster: readonly Situation[] = [
+  ["No member has data, and the target has a backup or is unreachable", empty],
+  ["The backup has later writes, and a peer leads", factsOf(starting({ isReady: true }), { backup: ahead })],
+  ["The same, but no member leads within 5 s", factsOf(starting(), { backup: ahead, nowMs: 5_000 })],
+  ["No response within 3 s", factsOf(starting(), { backup: silent })],
+  ["The data has become corrupt, and the peers have a quorum", factsOf(failed({ wasServing: true }))],
+];
+
+function outcomeOf(situation: Facts, settings: Partial<Config>): string {
+  const policy = policyOf({ ...configFromObject({}), backupTo: "backups", ...settings });
+  if (situation.member.state === "empty" && policy.onEmpty === "ignore") return "Starts empty";
+
+  // Whether a member of a cluster stays out of elections was decided when it loaded its data.
+  let { member } = situation;
+  if (member.state === "serving" && member.data === clusterVoter) {
+    const { step } = preview({ ...situation, policy, member: loaded(clusterVoter) });
+    if (step.action === "serve") member = { ...member, requiredIndex: step.requiredIndex };
+  }
+
+  const { step, facts } = preview({ ...situation, policy, member });
+  switch (step.action) {
+    case "serve":
+      return "Serves";
+    case "watch":
+      return step.stale === undefined ? "Serves" : "**Waits**";
+    case "wait":
+    case "check target":
+      return "**Waits**";
+    case "keep":
+      return "Keeps its data";
+    case "open":
+      if (facts.history.kind === "behind")
+        return outcomeOf({ ...facts, member: loaded(), backup: ahead }, settings);
+      return facts.history.kind === "forked" ? "Keeps both histories" : "Serves its old data";
+    case "restore":
+      return "Restores";
+    case "replace":
+      return "Restores its own history";
+    case "repair":
+      return step.mayLoseLastWrites ? "Repairs without the last writes" : "Repairs";
+    case "rejoin":
+      return "Rejoins";
+    case "halt":
+      return "**Halts**";
+    case "exit":
+      return "**Exits**";
+    default:
+      throw new Error(`no description of the step ${step.action}`);
+  }
+}
+
+function tableOf(situations: readonly Situation[], columns: readonly Column[]): string {
+  const rowOf = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  const headings = ["Situation", ...columns.map(([heading]) => heading)];
+  const rows = situations.map(([description, facts]) => [
+    description,
+    ...columns.map(([, settings]) => outcomeOf(facts, settings)),
+  ]);
+  return [headings, headings.map(() => "---"), ...rows].map(rowOf).join("\n");
+}
+
+export function recoveryPage(): string {
+  const one = { initialCluster: "a=http://a:2380" };
+  const several = { initialCluster: "a=http://a:2380,b=http://b:2380" };
+  const heals: Column = ["`restore`", { ...one, backupOnEmpty: "restore" }];
+
+  return `# Recovery decisions
+
+<!-- Generated by scripts/recovery-table.ts from src/recovery. Do not edit. -->
+
+What a member with \`--backup-to\` does, by its \`backup-on-empty\`. Bold outcomes need an operator: see
+[Disaster recovery](../operations/disaster-recovery.md). \`etclite utl check --config-file FILE\` prints the decision for a stopped member.
+
+## A single or forced member
+
+The default is \`wait\`. With \`initial-cluster-state: auto\`, an empty member restores by default too. A member that keeps its
+data first raises its revision above the backup's.
+
+${tableOf(single, [["`wait`", one], heals, ["`ignore`", { ...one, backupOnEmpty: "ignore" }]])}
+
+If a repair fails:
+
+${tableOf(healing, [heals])}
+
+## A member of a cluster
+
+${tableOf(cluster, [
+  ["Default", several],
+  ["Default with `auto`", { ...several, initialClusterState: "auto" }],
+  ["`ignore`", { ...several, backupOnEmpty: "ignore" }],
+])}
+`;
+}
+
+if (import.meta.main) writeFileSync(pagePath, recoveryPage());

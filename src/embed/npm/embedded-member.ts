@@ -1,0 +1,100 @@
+/** The member behind an `Etcd`. It may restart within the process, and its in-process clients follow it. */
+import type { GrpcRoutes } from "../../transport/grpc.ts";
+import type { RunningMember } from "../member.ts";
+import { type SuperviseOptions, superviseMember } from "../supervise-member.ts";
+import type { LocalServer } from "./local-channel.ts";
+
+interface EmbeddedOptions extends Pick<SuperviseOptions, "config" | "logger" | "peers"> {
+  readonly signal: AbortSignal | undefined;
+  readonly onFatal: ((error: Error) => void) | undefined;
+}
+
+export class EmbeddedMember implements LocalServer {
+  routes: GrpcRoutes | undefined;
+  hasEnded = false;
+  readonly #stopping = new AbortController();
+  readonly #listeners = new Set<() => void>();
+  readonly #ready = Promise.withResolvers<void>();
+  /** Settles when the member has stopped for good. */
+  readonly #ended: Promise<void>;
+  #latest: RunningMember | undefined;
+  #failure: Error | undefined;
+
+  private constructor({ signal, onFatal, ...options }: EmbeddedOptions) {
+    const running = superviseMember({
+      ...options,
+      signal: this.#stopping.signal,
+      // After the start, the application would not learn of a wait.
+      mayWait: () => signal !== undefined && this.#latest === undefined,
+      onServing: (member, isReady) => {
+        if (isReady) this.#serve(member);
+      },
+      onClosing: (fatal) => {
+        this.routes = undefined;
+        this.#failure = fatal;
+      },
+    });
+
+    const fail = (error: Error) => {
+      // `start` or `stop` rejects with the error then.
+      const hasCaller = this.#latest === undefined || this.#stopping.signal.aborted;
+      this.#failure = error;
+      this.#end();
+      if (hasCaller) throw error;
+      queueMicrotask(() => onFatal?.(error));
+    };
+    this.#ended = running.then(() => this.#end(), fail);
+  }
+
+  /** Resolves when the member is ready. Nothing is left open on failure. @throws as `Etcd.start` does. */
+  static async start(options: EmbeddedOptions): Promise<EmbeddedMember> {
+    const { signal } = options;
+    signal?.throwIfAborted();
+
+    const member = new EmbeddedMember(options);
+    const cancel = () => member.#stopping.abort(signal?.reason);
+    signal?.addEventListener("abort", cancel);
+    await Promise.race([member.#ready.promise, member.#ended]).finally(() =>
+      signal?.removeEventListener("abort", cancel),
+    );
+
+    if (member.#latest !== undefined) return member;
+    throw signal?.aborted ? signal.reason : new Error("the member has been removed from its cluster");
+  }
+
+  /** The member that serves, or has served last. */
+  get latest(): RunningMember {
+    return this.#latest!;
+  }
+
+  failure(): Error | undefined {
+    return this.#failure ?? this.#latest?.failure();
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Completes in-flight requests and releases all resources. */
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    return this.#ended;
+  }
+
+  #serve(member: RunningMember): void {
+    this.#latest = member;
+    this.routes = member.routes;
+    this.#ready.resolve();
+    this.#notify();
+  }
+
+  #end(): void {
+    this.hasEnded = true;
+    this.#notify();
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#listeners]) listener();
+  }
+}

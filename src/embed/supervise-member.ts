@@ -1,0 +1,207 @@
+/** Runs the recovery loop on real disks and ports, for the binary, `Etcd.start` and `EtcdCluster` alike. */
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Config } from "../config/config.ts";
+import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
+import type { Logger } from "../lib/logger.ts";
+import { exists } from "../lib/runtime/exists.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
+import { whileWorking } from "../lib/service-status.ts";
+import type { Policy } from "../recovery/facts.ts";
+import type { MemberHooks, RecoveryHost } from "../recovery/host.ts";
+import { runRecovery } from "../recovery/loop.ts";
+import { policyOf } from "../recovery/policy.ts";
+import type { WaitStep } from "../recovery/steps.ts";
+import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
+import type { VoterData } from "../replication/raft/bootstrap.ts";
+import {
+  type HistoryState,
+  newEpochId,
+  readHistoryState,
+  writeHistoryState,
+} from "../server/datadir/history-state.ts";
+import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import { BackendCorruptError } from "../storage/backend/errors.ts";
+import type { BackupRecovery } from "./backup-recovery.ts";
+import { type MemberOptions, type RunningMember, startMember } from "./member.ts";
+import { whileStarting } from "./startup-probes.ts";
+
+export interface SuperviseOptions
+  extends Pick<MemberOptions, "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults"> {
+  /** Requests a shutdown. */
+  readonly signal: AbortSignal;
+  /** Whether the member may now halt, or wait for an operator or for its backup. Otherwise it fails with the reason. */
+  readonly mayWait: () => boolean;
+  /** Called whenever a member has opened its ports, and again when it is ready. A restart keeps the ports. */
+  readonly onServing: (member: RunningMember, isReady: boolean) => void;
+  /** Called before that member is stopped. `fatal` is set if it has failed, and will not start again. */
+  readonly onClosing?: ((fatal: Error | undefined) => void) | undefined;
+}
+
+/**
+ * Starts a member, and restarts, repairs or restores it as its settings permit. Resolves when it has stopped, on request or after its
+ * removal from the cluster. Nothing is left open, also on failure.
+ * @throws ConfigError, a system error, or the error that has stopped the member.
+ */
+export async function superviseMember(options: SuperviseOptions): Promise<void> {
+  const hasBackup = options.config.backupTo !== "";
+  const backup = hasBackup ? new (await import("./backup-recovery.ts")).BackupRecovery(options) : undefined;
+
+  // The clock's timers do not keep the process alive, and between two steps no port may be open.
+  const keepAlive = setInterval(() => {}, 60_000);
+  await runRecovery(new MemberHost(options, backup)).finally(() => clearInterval(keepAlive));
+}
+
+class MemberHost implements RecoveryHost<RunningMember> {
+  readonly clock = systemClock;
+  readonly newEpochId = newEpochId;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  readonly #options: SuperviseOptions;
+  readonly #policy: Policy;
+  readonly #memberDir: string;
+  /** Undefined without `--backup-to`. The loop then takes no step that needs it. */
+  readonly #backup: BackupRecovery | undefined;
+  #config: Config;
+  /** What was last reported for the running member. */
+  #staleReason: string | undefined;
+
+  constructor(options: SuperviseOptions, backup: BackupRecovery | undefined) {
+    this.logger = options.logger;
+    this.signal = options.signal;
+    this.#options = options;
+    this.#policy = policyOf(options.config);
+    this.#memberDir = memberDirOf(dirsOf(options.config).dataDir);
+    this.#backup = backup;
+    this.#config = options.config;
+  }
+
+  get policy(): Policy {
+    return { ...this.#policy, mayWait: this.#options.mayWait() };
+  }
+
+  start(hooks: MemberHooks, restartCause: Error | undefined) {
+    const isTargetEmpty = this.#policy.onEmpty === "ignore" ? undefined : this.#backup?.isTargetEmpty;
+    const restored = this.#backup?.restored;
+    return startMember({
+      ...this.#options,
+      config: this.#config,
+      hooks,
+      restartCause,
+      isTargetEmpty,
+      restored,
+    });
+  }
+
+  onServing(member: RunningMember, isReady: boolean): void {
+    if (isReady) this.reportStale(member, undefined);
+    else this.#config = withBoundPorts(this.#config, member.clientPorts);
+    this.#options.onServing(member, isReady);
+  }
+
+  onClosing(member: RunningMember, fatal: Error | undefined): void {
+    this.#staleReason = undefined;
+    // A start that does not complete, for example because of a wrong setting, is not a failure of the member.
+    this.#options.onClosing?.(fatal === member.failure() ? fatal : undefined);
+  }
+
+  reportStale(member: RunningMember, reason: string | undefined): void {
+    if (reason === this.#staleReason) return;
+    this.#staleReason = reason;
+
+    const text =
+      reason && `elects no leader, because the backup has writes that this member lacks: ${reason}`;
+    member.problems.set({ kind: "stale-data", text });
+    if (reason === undefined) return;
+
+    const message = "waiting for a peer or an operator, because the backup has writes that this member lacks";
+    const fields = { target: this.#config.backupTo, error: reason, "data-dir": dirsOf(this.#config).dataDir };
+    this.logger.at("backup").error(message, { ...fields, ...waysOutOfStaleCluster(this.#config) });
+    this.logger.status?.waiting(`${message}; the log has the details`);
+  }
+
+  async readHistory() {
+    const history = await readHistoryState(this.#memberDir);
+    if (this.#backup !== undefined) return { history, backup: "configured" } as const;
+
+    const hadBackup = await exists(join(this.#memberDir, names.checkpoint));
+    return { history, backup: hadBackup ? "former" : "none" } as const;
+  }
+
+  writeHistory(history: HistoryState): Promise<void> {
+    return writeHistoryState(this.#memberDir, history);
+  }
+
+  askBackup(data: VoterData, history: HistoryState, signal: AbortSignal) {
+    return this.#backup!.askBackup(data, history, signal);
+  }
+
+  async repair(mayLoseLastWrites: boolean) {
+    const { repairData } = await import("../recovery/repair-data.ts");
+    const repair = () => repairData(dirsOf(this.#config), mayLoseLastWrites, this.logger.at("corruption"));
+    return whileStarting(this.#config, this.logger, () =>
+      whileWorking(this.logger, "repairing the database", repair),
+    );
+  }
+
+  restore() {
+    return this.#backup!.restore(this.policy.mayWait);
+  }
+
+  replace(revisionMin: number) {
+    return this.#backup!.replace(revisionMin);
+  }
+
+  checkTarget() {
+    return this.#backup!.checkTarget();
+  }
+
+  wait(step: WaitStep) {
+    return this.#backup!.wait(step);
+  }
+
+  async halt(error: Error, forMs: number, needsDatabase: boolean): Promise<void> {
+    const { signal } = this;
+    const file = fileOf(error);
+    const mayStart = async () =>
+      !needsDatabase || (file !== undefined && (await exists(file).catch(() => false)));
+    const untilStart = async () => {
+      do await sleep(forMs, undefined, { signal }).catch(() => {});
+      while (!signal.aborted && !(await mayStart()));
+    };
+
+    const { serveHalted } = await import("./halted.ts");
+    await serveHalted({ config: this.#config, logger: this.logger }, error, untilStart);
+  }
+
+  refusal({ data, reason }: WaitStep): Error {
+    if (data === "empty") {
+      const problem = `the data directory is empty, and ${this.#config.backupTo} has a backup or is unreachable`;
+      const remedy = 'set backupOnEmpty to "restore" or "ignore", or pass a signal to keep trying';
+      return new Error(`${problem}: ${remedy} (${reason})`);
+    }
+
+    const waysOut = describeWaysOut(waysOutOfStale(this.#config));
+    return new Error(`the backup has writes that ${this.#memberDir} lacks: ${reason}; ${waysOut}`);
+  }
+}
+
+function fileOf(error: unknown): string | undefined {
+  if (error instanceof BackendCorruptError) return error.file;
+  return error instanceof Error ? fileOf(error.cause) : undefined;
+}
+
+/** Replaces port 0 with the port that was bound, so that clients find the member after a restart. */
+function withBoundPorts(config: Config, ports: readonly number[]): Config {
+  if (config.listenClientUrls.every(({ port }) => port !== 0)) return config;
+
+  const bind = (url: EtcdUrl, at: number) => {
+    const port = ports[at];
+    return port === undefined ? url : parseEtcdUrl(url.href.replace(/:0$/, `:${port}`));
+  };
+  return {
+    ...config,
+    listenClientUrls: config.listenClientUrls.map(bind),
+    advertiseClientUrls: config.advertiseClientUrls.map(bind),
+  };
+}

@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
+import type { Attempts, MemberState } from "./facts.ts";
+import type { Step } from "./steps.ts";
+import { error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
+
+const closed = { state: "closed" } as const;
+const [hourMs, dayMs] = [3_600_000, 86_400_000];
+
+/** The step starts at `nowMs`, and takes a second. */
+const after = (
+  step: Step,
+  from: MemberState,
+  attempts: Partial<Attempts> = {},
+  nowMs = 0,
+  to: MemberState = closed,
+) => attemptsAfter(factsOf(from, { attempts, nowMs }), step, to, nowMs + 1_000);
+
+describe("attemptsAfter", () => {
+  it("delays each further start of a halted or stale member, up to an hour", () => {
+    const halted = after({ action: "halt", error, forMs: 0, needsDatabase: true }, failed());
+    assert.deepEqual(halted, { ...noAttempts, failedStarts: 1, haltError: error });
+
+    const wait = { action: "wait", reason: "", forMs: 0 } as const;
+    assert.equal(after({ ...wait, data: "stale" }, closed, halted).failedStarts, 2);
+    assert.deepEqual(after({ ...wait, data: "empty" }, closed, halted), halted);
+    assert.deepEqual(
+      [0, 1, 99].map((failedStarts) => restartDelayMs({ ...noAttempts, failedStarts })),
+      [10_000, 40_000, hourMs],
+    );
+  });
+
+  it("ends a halt when the member was ready, and resets the delay only after an hour of service", () => {
+    const halted = { ...noAttempts, failedStarts: 3, haltError: error };
+    const closeAfter = (member: MemberState, servedMs: number) =>
+      after({ action: "close", next: closed }, member, halted, 500 + servedMs);
+
+    assert.deepEqual(closeAfter(serving({ sinceMs: 500 }), hourMs), { ...noAttempts, failedStarts: 3 });
+    assert.deepEqual(closeAfter(serving({ sinceMs: 500 }), hourMs + 1), noAttempts);
+    for (const member of [serving({ isReady: false }), loaded()])
+      assert.deepEqual(closeAfter(member, dayMs), halted);
+  });
+
+  it("counts the failed restores that came about equally far", () => {
+    const before = { failedRestores: 2, restoreBytes: 100 };
+    for (const action of ["restore", "check target"] as const) {
+      const endingIn = (to: MemberState) => {
+        const { failedRestores, restoreBytes } = after({ action }, { state: "empty" }, before, 0, to);
+        return [failedRestores, restoreBytes];
+      };
+      assert.deepEqual(endingIn({ state: "empty", failure: { reason: "", bytes: 200 } }), [3, 200]);
+      assert.deepEqual(endingIn({ state: "empty", failure: { reason: "", bytes: 201 } }), [1, 201]);
+      assert.deepEqual(endingIn(closed), [0, 0]);
+    }
+  });
+
+  it("delays the next attempt to heal from the end of the last step, and starts over after a quiet day", () => {
+    const repair = { action: "repair", mayLoseLastWrites: false } as const;
+    const timesOf = ({ heals, healDueMs }: Attempts) => [heals, healDueMs];
+    const earlier = { heals: 1, healDueMs: 6_000 };
+
+    assert.deepEqual(timesOf(after(repair, failed())), [1, 6_000]);
+    assert.deepEqual(timesOf(after(repair, failed(), earlier, 6_000 + dayMs)), [2, dayMs + 27_000]);
+    assert.deepEqual(timesOf(after(repair, failed(), earlier, 6_001 + dayMs)), [1, dayMs + 12_001]);
+    assert.deepEqual(timesOf(after(repair, failed(), { heals: 99 })), [100, dayMs + 1_000]);
+
+    const unrepaired = failed({ repair: { kind: "loses keys", reason: "" } });
+    assert.deepEqual(
+      timesOf(after({ action: "replace", revisionMin: 0 }, unrepaired, earlier, 50_000)),
+      [1, 56_000],
+    );
+  });
+
+  it("notes the one start after a removal", () => {
+    const removed = { state: "removed", wasRemovedWhileDown: true } as const;
+    assert.equal(after({ action: "open" }, removed).hasRecheckedRemoval, true);
+    assert.deepEqual(after({ action: "open" }, closed), noAttempts);
+    assert.deepEqual(after({ action: "watch" }, removed), noAttempts);
+  });
+});

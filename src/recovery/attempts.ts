@@ -1,0 +1,73 @@
+/** Counts what the recovery has tried, and derives the delays between attempts. Pure. */
+import { backoffMs } from "../lib/backoff.ts";
+import type { Attempts, Facts, MemberState } from "./facts.ts";
+import type { Step } from "./steps.ts";
+
+const [hourMs, dayMs] = [3_600_000, 86_400_000];
+
+export const noAttempts: Attempts = {
+  failedStarts: 0,
+  haltError: undefined,
+  failedRestores: 0,
+  restoreBytes: 0,
+  heals: 0,
+  healDueMs: 0,
+  hasRecheckedRemoval: false,
+};
+
+/** The delay before a member that has halted, or waits for an operator, starts again. The disk or the backup may have changed. */
+export const restartDelayMs = ({ failedStarts }: Attempts): number =>
+  backoffMs(failedStarts + 1, 10_000, hourMs);
+
+/** Returns the attempts after `step` has led from the facts `before` to the state `member`, at `nowMs`. */
+export function attemptsAfter(before: Facts, step: Step, member: MemberState, nowMs: number): Attempts {
+  const { attempts } = before;
+
+  switch (step.action) {
+    case "halt":
+      return { ...attempts, failedStarts: attempts.failedStarts + 1, haltError: step.error };
+    case "wait":
+      return step.data === "stale" ? { ...attempts, failedStarts: attempts.failedStarts + 1 } : attempts;
+    case "restore":
+    case "check target":
+      return afterRestore(attempts, member);
+    case "repair":
+    case "replace":
+      return afterHealing(before, nowMs);
+    case "open":
+      return before.member.state === "removed" ? { ...attempts, hasRecheckedRemoval: true } : attempts;
+    case "close":
+      return afterServing(before);
+    default:
+      return attempts;
+  }
+}
+
+function afterRestore(attempts: Attempts, member: MemberState): Attempts {
+  const failure = member.state === "empty" ? member.failure : undefined;
+  if (failure === undefined) return { ...attempts, failedRestores: 0, restoreBytes: 0 };
+
+  // An attempt that came much further than the previous one has failed for another reason.
+  const cameFurther = failure.bytes > 2 * attempts.restoreBytes;
+  const failedRestores = cameFurther ? 1 : attempts.failedRestores + 1;
+  return { ...attempts, failedRestores, restoreBytes: failure.bytes };
+}
+
+/** Each attempt may copy or download all data, so even one that succeeds delays the next. */
+function afterHealing({ attempts, member, nowMs: startMs }: Facts, nowMs: number): Attempts {
+  const isFirstStep = member.state === "failed" && member.repair === undefined;
+  const isAfterQuietDay = startMs - attempts.healDueMs > dayMs;
+
+  let { heals } = attempts;
+  if (isFirstStep) heals = isAfterQuietDay ? 1 : heals + 1;
+
+  return { ...attempts, heals, healDueMs: nowMs + backoffMs(heals, 5_000, dayMs) };
+}
+
+function afterServing({ attempts, member, nowMs }: Facts): Attempts {
+  if (member.state !== "serving" || !member.isReady) return attempts;
+
+  // A member that halts again soon after each start must not restart at a high rate.
+  const hasServedLong = nowMs - member.sinceMs > hourMs;
+  return { ...attempts, haltError: undefined, failedStarts: hasServedLong ? 0 : attempts.failedStarts };
+}

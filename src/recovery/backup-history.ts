@@ -1,0 +1,55 @@
+/** Holds back a leader's backup writer until the loop has compared the member with its backup. Loaded only with `--backup-to`. */
+import { encodeCheckpoint } from "../backup/checkpoint.ts";
+import type { BackupTarget } from "../backup/target.ts";
+import type { BackupDependencies } from "../backup/writer/dependencies.ts";
+import type { Config } from "../config/config.ts";
+import { replaceFile } from "../lib/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk.ts";
+import { inSync, readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
+import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import type { EtcdServer } from "../server/etcd-server.ts";
+import { compareBeforeUpload, readCheckpoint } from "./ask-backup.ts";
+import type { MemberHooks } from "./host.ts";
+
+interface BackedUpMember {
+  readonly config: Config;
+  readonly target: BackupTarget;
+  readonly server: Pick<EtcdServer, "cluster" | "store">;
+  readonly hooks: MemberHooks;
+}
+
+export function backupHistoryOf({
+  config,
+  target,
+  server,
+  hooks,
+}: BackedUpMember): NonNullable<BackupDependencies["history"]> {
+  const memberDir = memberDirOf(dirsOf(config).dataDir);
+  const clear = () => writeHistoryState(memberDir, inSync);
+
+  const beforeUpload = async () => {
+    const history = await readHistoryState(memberDir);
+    if (history.kind === "in sync") return false;
+
+    // The start has risen above the other history, which stays in the backup.
+    if (history.kind === "forked") return clear().then(() => false);
+
+    const { cluster, store } = server;
+    const { appliedIndex: index, revision } = store.position;
+    const memberNames = cluster.members().map(({ name }) => name);
+    const data = { index, revision, memberNames, clusterId: cluster.id };
+    const comparison = await compareBeforeUpload({ config, target, history }, data);
+
+    const isSoleVoter = cluster.voters().length === 1;
+    const epoch = await hooks.beforeUpload({ history, comparison, revision, isSoleVoter });
+    if (epoch !== undefined) {
+      const checkpoint = encodeCheckpoint({ target: (await readCheckpoint(config)).target, epoch });
+      await replaceFile(nodeDisk, memberDir, names.checkpoint, checkpoint);
+    }
+
+    await clear();
+    return epoch !== undefined;
+  };
+
+  return { beforeUpload, clear };
+}

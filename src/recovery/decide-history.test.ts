@@ -1,0 +1,253 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type HistoryState, inSync, newEpoch } from "../server/datadir/history-state.ts";
+import { jumpRevisions } from "../state/mvcc/types.ts";
+import { decide } from "./decide.ts";
+import type { BackupState, Facts, PendingUpload } from "./facts.ts";
+import { preview } from "./preview.ts";
+import {
+  ahead,
+  behind,
+  clusterVoter,
+  current,
+  factsOf,
+  historyTo,
+  loaded,
+  serving,
+  silent,
+  since,
+  soleVoter,
+  staleness,
+  starting,
+  uncompared,
+} from "./testing/examples.ts";
+
+const { reason } = staleness;
+const noElections = Number.MAX_SAFE_INTEGER;
+const raised = 100 + jumpRevisions;
+const serve = {
+  action: "serve",
+  requiredIndex: 0,
+  mustBreak: false,
+  backupRevision: 0,
+  breakState: "uncompared",
+};
+const disabled = (wasUsed: boolean): BackupState => ({ state: "disabled", wasUsed });
+
+/** The member has broken its history at revision 100 without a comparison. */
+const broken = (isChosen: boolean): HistoryState => ({
+  kind: "uncompared",
+  since: { ...since, idleRevision: raised },
+  epoch: { id: "new", isChosen, backupRevision: 0 },
+});
+
+describe("decide, for a sole voter that has loaded its data", () => {
+  it("waits longer for the backup if it is likely to lack writes", () => {
+    const ask = (timeoutMs: number) => ({ action: "ask backup", timeoutMs });
+    assert.deepEqual(decide(factsOf(loaded())), ask(3_000));
+    assert.deepEqual(decide(factsOf(loaded({ isForced: true }))), ask(15_000));
+    assert.deepEqual(decide(factsOf(loaded(), { history: behind })), ask(15_000));
+  });
+
+  it("serves current data, and would start an epoch above the backup if it is forced", () => {
+    const step = decide(factsOf(loaded(), { backup: current }));
+    assert.deepEqual(step, { ...serve, backupRevision: 100, breakState: "new epoch" });
+  });
+
+  it("closes stale data and records why, or keeps it if the policy says so", () => {
+    const next = { state: "stale", reason };
+    const history = { ...behind, epoch: undefined };
+    assert.deepEqual(decide(factsOf(loaded(), { backup: ahead })), { action: "close", next, history });
+
+    const kept = decide(factsOf(loaded(), { backup: ahead, policy: { onStale: "keep" } }));
+    assert.deepEqual(kept, { action: "keep", backupRevision: 200, warning: { kind: "kept", reason } });
+  });
+
+  it("stays stale while the backup is silent, and no longer once that has changed", () => {
+    assert.equal(preview(factsOf(loaded(), { history: behind, backup: silent })).step.action, "wait");
+
+    const { step, facts } = preview(factsOf(loaded(), { history: behind, backup: current }));
+    assert.deepEqual([step.action, facts.history.kind], ["serve", "uncompared"]);
+  });
+
+  it("records where its data ended at the first start without a comparison", () => {
+    const history = { ...uncompared, epoch: undefined };
+    const warning = { kind: "uncompared", reason: "no response" };
+    assert.deepEqual(decide(factsOf(loaded(), { backup: silent })), { action: "record", history, warning });
+    assert.deepEqual(decide(factsOf(loaded(), { backup: disabled(true) })), {
+      action: "record",
+      history,
+      warning: undefined,
+    });
+
+    for (const backup of [silent, disabled(true)]) {
+      assert.deepEqual(decide(factsOf(loaded({ revision: 150 }), { backup, history: uncompared })), serve);
+    }
+    assert.deepEqual(decide(factsOf(loaded(), { backup: disabled(false) })), serve);
+  });
+
+  it("serves stale data only if it has accepted writes after a break that no operator chose", () => {
+    const action = (history: HistoryState, revision: number) =>
+      preview(factsOf(loaded({ revision }), { history, backup: ahead })).step.action;
+
+    assert.equal(action(broken(false), raised + 1), "serve");
+    assert.equal(action(broken(false), raised), "wait");
+    assert.equal(action(broken(true), raised + 1), "wait");
+    assert.equal(action(uncompared, 101), "wait");
+  });
+
+  it("raises chosen data above the backup, also if only an earlier comparison knows its revision", () => {
+    const stepOf = (history: HistoryState, backup: BackupState, revision = 100) =>
+      preview(factsOf(loaded({ revision }), { history, backup })).step;
+    const related = [historyTo(300), historyTo(200)];
+
+    assert.deepEqual(stepOf(newEpoch("new"), { ...current, related }), {
+      ...serve,
+      mustBreak: true,
+      backupRevision: 300,
+    });
+    assert.deepEqual(stepOf(newEpoch("new", 200), silent), {
+      ...serve,
+      mustBreak: true,
+      backupRevision: 200,
+    });
+    assert.deepEqual(stepOf(newEpoch("new", 200), silent, raised), { ...serve, backupRevision: 200 });
+    assert.deepEqual(stepOf(newEpoch("new"), { ...current, related: [] }), serve);
+  });
+
+  it("raises forked data above the backup once, without asking it", () => {
+    const history = { kind: "forked", backupRevision: 200 } as const;
+    const forked = { ...serve, backupRevision: 200, breakState: "forked" };
+    assert.deepEqual(decide(factsOf(loaded(), { history })), { ...forked, mustBreak: true });
+    assert.deepEqual(decide(factsOf(loaded({ revision: raised }), { history })), forked);
+  });
+
+  it("never replaces or repairs the data, and repeats no revision of a backup that it has seen", () => {
+    const histories = [inSync, uncompared, behind, broken(true), broken(false), newEpoch("new", 200)];
+    for (const history of histories)
+      for (const backup of [current, ahead, silent])
+        for (const onUnusable of ["none", "heal", "rejoin"] as const)
+          for (const revision of [100, 150, raised, raised + 1]) {
+            const facts = factsOf(loaded({ revision }), { history, backup, policy: { onUnusable } });
+            const { step } = preview(facts);
+            const context = JSON.stringify({ history, backup, revision, step });
+
+            assert.ok(step.action === "serve" || step.action === "wait", context);
+            if (step.action === "serve" && backup === ahead)
+              assert.ok(step.mustBreak || revision > 200, context);
+          }
+  });
+});
+
+describe("decide, for a member of a cluster", () => {
+  const watch = { action: "watch", forMs: 1_000 };
+  const free = { action: "require", index: 0 };
+  const waiting = starting({ requiredIndex: 20 });
+  const clusterBehind = { ...behind, epoch: undefined, isSoleVoter: false } as HistoryState;
+
+  it("starts at once, but stays out of elections if it has a backup to compare with", () => {
+    const stepOf = (changes: Parameters<typeof factsOf>[1]) => decide(factsOf(loaded(clusterVoter), changes));
+    assert.deepEqual(stepOf({}), { ...serve, requiredIndex: noElections });
+    assert.deepEqual(stepOf({ backup: disabled(true) }), serve);
+    assert.deepEqual(stepOf({ policy: { onStale: "keep" } }), serve);
+  });
+
+  it("takes part in elections once it has joined, or unless the backup proves its log too short", () => {
+    assert.deepEqual(decide(factsOf(starting())), { action: "ask backup", timeoutMs: 3_000 });
+    assert.deepEqual(decide(factsOf(starting({ isReady: true }))), free);
+    assert.deepEqual(decide(factsOf(starting({ isReady: true }), { backup: ahead })), free);
+    for (const backup of [current, silent]) assert.deepEqual(decide(factsOf(starting(), { backup })), free);
+
+    const requiring = (requiredIndex: number) =>
+      decide(factsOf(starting(), { backup: { ...ahead, staleness: { ...staleness, requiredIndex } } }));
+    assert.deepEqual(requiring(10), free);
+    assert.deepEqual(requiring(11), { action: "require", index: 11 });
+  });
+
+  it("does nothing about elections once it is free, or without loaded data", () => {
+    for (const member of [starting({ requiredIndex: 0 }), starting({ data: undefined })]) {
+      assert.deepEqual(decide(factsOf(member, { backup: ahead })), { action: "watch" });
+    }
+  });
+
+  it("calls for an operator only after 5 s without a leader, and records that first", () => {
+    const after = (nowMs: number, changes: Partial<Facts> = {}) =>
+      decide(factsOf({ ...waiting, sinceMs: 1_000 }, { backup: ahead, nowMs, ...changes }));
+
+    assert.deepEqual(after(5_999), watch);
+    assert.deepEqual(after(6_000, { member: { ...waiting, hasLeader: true } }), watch);
+    assert.deepEqual(after(6_000), { action: "record", history: clusterBehind });
+    assert.deepEqual(after(6_000, { history: clusterBehind }), { ...watch, stale: reason });
+  });
+
+  it("keeps waiting after a restart without a response", () => {
+    const step = decide(factsOf(starting(), { history: clusterBehind, backup: silent }));
+    assert.deepEqual(step, { action: "require", index: 20 });
+  });
+
+  it("forgets the verdict when it has joined, but not an epoch that the backup has yet to learn of", () => {
+    const joined = { ...waiting, isReady: true };
+    assert.deepEqual(decide(factsOf(joined, { history: clusterBehind })), {
+      action: "record",
+      history: inSync,
+    });
+
+    const { epoch } = broken(true);
+    const step = decide(factsOf(joined, { history: { ...clusterBehind, epoch } as HistoryState }));
+    assert.deepEqual(step, {
+      action: "record",
+      history: { kind: "uncompared", since, epoch },
+      warning: undefined,
+    });
+  });
+});
+
+describe("decide, before the first upload of a member that is not in sync", () => {
+  const warning = { kind: "forked", reason };
+
+  function stepOf(changes: Partial<PendingUpload>, revision = changes.revision ?? 100) {
+    const upload = { history: uncompared, comparison: ahead, revision: 100, isSoleVoter: true, ...changes };
+    return decide(factsOf(serving({ data: soleVoter, upload, revision })));
+  }
+
+  it("uploads if the backup has nothing that the member lacks", () => {
+    assert.deepEqual(stepOf({ comparison: current }), { action: "upload", epoch: undefined });
+  });
+
+  it("stops a stale sole voter that has accepted no write", () => {
+    const next = { state: "closed" };
+    assert.deepEqual(stepOf({}), { action: "close", next, history: { ...behind, epoch: undefined } });
+  });
+
+  it("restarts a sole voter that has writes of its own above the backup, even if they follow the comparison", () => {
+    const restart = {
+      action: "close",
+      next: { state: "closed" },
+      history: { kind: "forked", backupRevision: 200 },
+      warning,
+    };
+    assert.deepEqual(stepOf({ revision: 101 }), restart);
+    assert.deepEqual(stepOf({ revision: 100 }, 101), restart);
+    assert.deepEqual(stepOf({ history: newEpoch("new") }), restart);
+  });
+
+  it("keeps both histories without a restart if the member is above the backup already, or has peers", () => {
+    const upload = { action: "upload", epoch: undefined, warning };
+    assert.deepEqual(stepOf({ revision: raised }), upload);
+    assert.deepEqual(stepOf({ isSoleVoter: false }), upload);
+    assert.deepEqual(stepOf({ isSoleVoter: false, revision: 101 }), upload);
+  });
+
+  it("replaces a history with later revisions only if the data was chosen over it", () => {
+    const related = [historyTo(90), historyTo(100), historyTo(200)];
+    const replaced = (history: HistoryState, comparison: PendingUpload["comparison"]) => {
+      const step = stepOf({ history, comparison: { ...comparison, related }, isSoleVoter: false });
+      assert.ok(step.action === "upload" && step.epoch?.id === "new");
+      return step.epoch.replaces.map(({ timeline }) => timeline);
+    };
+
+    assert.deepEqual(replaced(broken(true), current), ["to 90", "to 100", "to 200"]);
+    assert.deepEqual(replaced(broken(true), ahead), ["to 90"]);
+    assert.deepEqual(replaced(broken(false), current), ["to 90"]);
+  });
+});

@@ -1,0 +1,161 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { decide } from "./decide.ts";
+import type { MemberState, RepairFailure } from "./facts.ts";
+import { error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
+
+const closed = { state: "closed" } as const;
+const exit = { action: "exit", error };
+const halt = { action: "halt", error, forMs: 10_000, needsDatabase: true };
+
+describe("decide", () => {
+  it("opens a closed member", () => {
+    assert.deepEqual(decide(factsOf(closed)), { action: "open" });
+  });
+
+  it("closes an open member at a shutdown, and then exits", () => {
+    const atShutdown = (member: MemberState) => decide(factsOf(member, { isStopping: true }));
+    for (const member of [loaded(), serving()])
+      assert.deepEqual(atShutdown(member), { action: "close", next: closed });
+    for (const member of [closed, failed()])
+      assert.deepEqual(atShutdown(member), { action: "exit", error: undefined });
+    assert.deepEqual(atShutdown(failed({ kind: "other" })), exit);
+  });
+
+  it("fails instead of waiting or halting in an application", () => {
+    const policy = { mayWait: false };
+    const wait = { action: "wait", data: "stale", reason: "old", forMs: 10_000 };
+    assert.deepEqual(decide(factsOf({ state: "stale", reason: "old" })), wait);
+    assert.deepEqual(decide(factsOf({ state: "stale", reason: "old" }, { policy })), {
+      action: "refuse",
+      wait,
+    });
+    assert.deepEqual(decide(factsOf(failed(), { policy })), exit);
+    assert.deepEqual(decide(factsOf(closed, { policy })), { action: "open" });
+  });
+});
+
+describe("decide, for an empty member", () => {
+  it("restores only if the policy permits it", () => {
+    assert.deepEqual(decide(factsOf({ state: "empty" })), { action: "restore" });
+    assert.deepEqual(decide(factsOf({ state: "empty" }, { policy: { onEmpty: "wait" } })), {
+      action: "check target",
+    });
+  });
+
+  it("waits longer after a failure that has transferred more", () => {
+    const after = (bytes: number) =>
+      decide(
+        factsOf({ state: "empty", failure: { reason: "down", bytes } }, { attempts: { failedRestores: 4 } }),
+      );
+    assert.deepEqual(after(0), { action: "wait", data: "empty", reason: "down", forMs: 60_000 });
+    assert.deepEqual(after(1e9), { action: "wait", data: "empty", reason: "down", forMs: 86_400_000 });
+  });
+});
+
+describe("decide, for a member that has failed", () => {
+  it("halts on corruption, and exits on any other error", () => {
+    assert.deepEqual(decide(factsOf(failed())), halt);
+    assert.deepEqual(decide(factsOf(failed({ wasServing: true }))), halt);
+    assert.deepEqual(decide(factsOf(failed({ kind: "lost data" }))), exit);
+    assert.deepEqual(decide(factsOf(failed({ kind: "other" }))), exit);
+  });
+
+  it("stays halted if a later start fails for another reason, but not if the member has served", () => {
+    const attempts = { haltError: error, failedStarts: 1 };
+    const locked = failed({ kind: "other", error: new Error("locked") });
+    assert.deepEqual(decide(factsOf(locked, { attempts })), { ...halt, forMs: 40_000 });
+    assert.equal(decide(factsOf({ ...locked, wasServing: true }, { attempts })).action, "exit");
+  });
+
+  it("rejoins only after it has served with data that became unusable", () => {
+    const policy = { onUnusable: "rejoin" } as const;
+    for (const kind of ["corruption", "lost data"] as const) {
+      assert.deepEqual(decide(factsOf(failed({ kind, wasServing: true }), { policy })), {
+        action: "rejoin",
+        cause: error,
+      });
+    }
+    assert.deepEqual(decide(factsOf(failed(), { policy })), halt);
+    assert.deepEqual(decide(factsOf(failed({ kind: "other", wasServing: true }), { policy })), exit);
+  });
+
+  it("reports a running member's failure as fatal only if the process will exit", () => {
+    const closeAfter = (end: NonNullable<ReturnType<typeof serving>["end"]>) =>
+      decide(factsOf(serving({ end })));
+    const [fatal, corrupt] = [failed({ kind: "other", wasServing: true }), failed({ wasServing: true })];
+    const removed = { state: "removed", wasRemovedWhileDown: false } as const;
+
+    assert.deepEqual(closeAfter(fatal), { action: "close", next: fatal, isFatal: true });
+    assert.deepEqual(closeAfter(corrupt), { action: "close", next: corrupt, isFatal: false });
+    assert.deepEqual(closeAfter(removed), { action: "close", next: removed, isFatal: false });
+  });
+});
+
+describe("decide, for a removed member", () => {
+  it("starts once more if it can ask its peers, and was removed while it was down", () => {
+    const action = (wasRemovedWhileDown: boolean, asksPeers: boolean, hasRecheckedRemoval: boolean) =>
+      decide(
+        factsOf(
+          { state: "removed", wasRemovedWhileDown },
+          { policy: { asksPeers }, attempts: { hasRecheckedRemoval } },
+        ),
+      ).action;
+
+    assert.equal(action(true, true, false), "open");
+    assert.deepEqual(
+      [action(false, true, false), action(true, false, false), action(true, true, true)],
+      ["exit", "exit", "exit"],
+    );
+  });
+});
+
+describe("decide, for a member that heals itself", () => {
+  const policy = { onUnusable: "heal" } as const;
+  const next = (changes: Parameters<typeof failed>[0]) => decide(factsOf(failed(changes), { policy }));
+  const healingHalt = { ...halt, needsDatabase: false };
+  const restore = { reason: "down", bytes: 0 };
+  const blocked: RepairFailure = { kind: "blocked", reason: "" };
+  const losesKeys: RepairFailure = { kind: "loses keys", reason: "" };
+  const losesWrites: RepairFailure = { kind: "loses last writes", reason: "", revision: 90 };
+
+  it("stops serving for lasting corruption only when the next attempt is due", () => {
+    const corrupt = serving({ corruption: error });
+    const attempts = { healDueMs: 1_000 };
+    const watch = { action: "watch", forMs: 1_000 };
+
+    assert.deepEqual(decide(factsOf(serving(), { policy })), watch);
+    assert.deepEqual(decide(factsOf(corrupt, { policy, attempts, nowMs: 999 })), watch);
+    assert.deepEqual(decide(factsOf(corrupt, { policy, attempts, nowMs: 1_000 })), {
+      action: "close",
+      next: failed({ wasServing: true, servedRevision: 100 }),
+    });
+    assert.deepEqual(decide(factsOf(corrupt)), { action: "watch" });
+  });
+
+  it("first tries a repair that loses nothing, unless it has just tried", () => {
+    assert.deepEqual(next({}), { action: "repair", mayLoseLastWrites: false });
+    assert.deepEqual(next({ kind: "lost data" }), { action: "repair", mayLoseLastWrites: false });
+    assert.deepEqual(next({ kind: "other" }), exit);
+    assert.deepEqual(decide(factsOf(failed(), { policy, attempts: { healDueMs: 1 } })), healingHalt);
+  });
+
+  it("does not restore the backup because a repair was blocked", () => {
+    assert.deepEqual(next({ repair: blocked }), healingHalt);
+    assert.deepEqual(next({ repair: blocked, servedRevision: 100 }), { action: "open" });
+  });
+
+  it("restores only a backup with every write that the member could serve or a repair would keep", () => {
+    const replace = (revisionMin: number) => ({ action: "replace", revisionMin });
+    assert.deepEqual(next({ repair: losesKeys }), replace(0));
+    assert.deepEqual(next({ repair: losesKeys, servedRevision: 100 }), replace(100));
+    assert.deepEqual(next({ repair: losesWrites }), replace(91));
+    assert.deepEqual(next({ repair: losesWrites, servedRevision: 100 }), replace(100));
+  });
+
+  it("falls back to a repair that keeps every key, then to the old data, and then halts", () => {
+    assert.deepEqual(next({ repair: losesWrites, restore }), { action: "repair", mayLoseLastWrites: true });
+    assert.deepEqual(next({ repair: losesKeys, restore, servedRevision: 100 }), { action: "open" });
+    assert.deepEqual(next({ repair: losesKeys, restore }), healingHalt);
+  });
+});

@@ -1,0 +1,141 @@
+/** Decides the next step of a member, from its start to its exit. Pure. DESIGN.md has the states and the rules. */
+import { transferRetryMs } from "../lib/backoff.ts";
+import { restartDelayMs } from "./attempts.ts";
+import { decideElections, decideLoaded, decideUpload } from "./decide-history.ts";
+import type { Empty, Facts, Failed, Removed, Serving } from "./facts.ts";
+import type { Step } from "./steps.ts";
+
+/** How often a member that heals itself checks for lasting corruption. */
+const corruptionPollMs = 1_000;
+
+export function decide(facts: Facts): Step {
+  if (facts.isStopping) return decideShutdown(facts);
+
+  const step = decideByState(facts);
+  if (facts.policy.mayWait) return step;
+
+  if (step.action === "wait") return { action: "refuse", wait: step };
+  if (step.action === "halt") return { action: "exit", error: step.error };
+  return step;
+}
+
+function decideShutdown({ member }: Facts): Step {
+  if (member.state === "loaded" || member.state === "serving") {
+    return { action: "close", next: { state: "closed" } };
+  }
+
+  const hasFailed = member.state === "failed" && member.kind === "other";
+  return { action: "exit", error: hasFailed ? member.error : undefined };
+}
+
+function decideByState(facts: Facts): Step {
+  const { member, attempts } = facts;
+
+  switch (member.state) {
+    case "closed":
+      return { action: "open" };
+    case "empty":
+      return decideEmpty(facts, member);
+    case "loaded":
+      return decideLoaded(facts, member.data);
+    case "stale":
+      return { action: "wait", data: "stale", reason: member.reason, forMs: restartDelayMs(attempts) };
+    case "serving":
+      return decideServing(facts, member);
+    case "failed":
+      return decideFailed(facts, member);
+    case "removed":
+      return decideRemoved(facts, member);
+  }
+}
+
+function decideEmpty({ policy, attempts }: Facts, { failure }: Empty): Step {
+  if (failure !== undefined) {
+    const forMs = transferRetryMs(attempts.failedRestores, failure.bytes);
+    return { action: "wait", data: "empty", reason: failure.reason, forMs };
+  }
+
+  return { action: policy.onEmpty === "restore" ? "restore" : "check target" };
+}
+
+function decideServing(facts: Facts, member: Serving): Step {
+  const { end, upload, corruption } = member;
+
+  if (end !== undefined) {
+    const following = decide({ ...facts, member: end });
+    const isFatal = end.state === "failed" && following.action === "exit";
+    return { action: "close", next: end, isFatal };
+  }
+
+  if (upload !== undefined) return decideUpload(upload, member.revision);
+
+  const electionStep = decideElections(facts, member);
+  if (electionStep !== undefined) return electionStep;
+
+  if (facts.policy.onUnusable !== "heal") return { action: "watch" };
+  if (corruption === undefined || !isHealDue(facts)) return { action: "watch", forMs: corruptionPollMs };
+
+  const next: Failed = {
+    state: "failed",
+    error: corruption,
+    kind: "corruption",
+    wasServing: true,
+    servedRevision: member.revision,
+  };
+  return { action: "close", next };
+}
+
+const isHealDue = ({ attempts, nowMs }: Facts): boolean => nowMs >= attempts.healDueMs;
+
+function decideFailed(facts: Facts, member: Failed): Step {
+  const { policy, attempts } = facts;
+  const { error, kind } = member;
+  const heals = policy.onUnusable === "heal";
+  const halt = (cause: Error): Step => ({
+    action: "halt",
+    error: cause,
+    forMs: restartDelayMs(attempts),
+    // If an operator has removed the database, a start would create an empty member, unless it restores the backup.
+    needsDatabase: !heals,
+  });
+
+  const isUnusable = kind !== "other";
+  if (isUnusable && heals) return decideHealing(facts, member) ?? halt(error);
+
+  // A start that finds the data unusable has tried to rejoin by itself.
+  const rejoins = policy.onUnusable === "rejoin" && member.wasServing;
+  if (isUnusable && rejoins) return { action: "rejoin", cause: error };
+
+  // Exiting would only make a supervisor restart the process into the same corruption.
+  if (kind === "corruption") return halt(error);
+
+  // A halted member has failed to start again, for example because `etclite utl repair` holds the lock.
+  if (attempts.haltError !== undefined && !member.wasServing) return halt(attempts.haltError);
+
+  return { action: "exit", error };
+}
+
+/** Prefers the copy that loses the least. Returns undefined if there is nothing left to try, and the member cannot serve. */
+function decideHealing(facts: Facts, { repair, restore, servedRevision }: Failed): Step | undefined {
+  if (repair === undefined) {
+    return isHealDue(facts) ? { action: "repair", mayLoseLastWrites: false } : undefined;
+  }
+
+  if (repair.kind !== "blocked" && restore === undefined) {
+    const beyondRepair = repair.kind === "loses last writes" ? repair.revision + 1 : 0;
+    return { action: "replace", revisionMin: Math.max(beyondRepair, servedRevision ?? 0) };
+  }
+
+  if (repair.kind === "loses last writes") return { action: "repair", mayLoseLastWrites: true };
+
+  return servedRevision === undefined ? undefined : { action: "open" };
+}
+
+/**
+ * Peers that were down when the member compared its data with theirs respond now, so another start lets it rejoin. There is only one,
+ * because peers without `auto` never report a removal.
+ */
+function decideRemoved({ policy, attempts }: Facts, member: Removed): Step {
+  const mayRejoin = policy.asksPeers && member.wasRemovedWhileDown && !attempts.hasRecheckedRemoval;
+  return { action: mayRejoin ? "open" : "exit" };
+}

@@ -1,0 +1,149 @@
+/** Everything that `decide` may know. A failure is a fact too. */
+import type { TimelineLink } from "../backup/timeline-file.ts";
+import type { VoterData } from "../replication/raft/bootstrap.ts";
+import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
+
+export interface Facts {
+  readonly policy: Policy;
+  readonly member: MemberState;
+  /** As of the latest time that the member's data was loaded. */
+  readonly history: HistoryState;
+  readonly backup: BackupState;
+  readonly attempts: Attempts;
+  /** Whether a shutdown was requested. */
+  readonly isStopping: boolean;
+  /** On the monotonic clock. */
+  readonly nowMs: number;
+}
+
+/** What the settings permit. See `policyOf`. */
+export interface Policy {
+  /** What a member without data does beside a backup. */
+  readonly onEmpty: "restore" | "wait" | "ignore";
+  /** What a member does if the backup has writes that it lacks. */
+  readonly onStale: "wait" | "keep";
+  /** What a member does with data that it cannot use: get a copy from its peers or the shared log, or repair or restore it. */
+  readonly onUnusable: "rejoin" | "heal" | "none";
+  /** Whether a start compares the data with the peers, and so can learn of a removal. */
+  readonly asksPeers: boolean;
+  /** False in an application that could neither cancel a wait nor see its reason. */
+  readonly mayWait: boolean;
+}
+
+export type MemberState = Closed | Empty | Loaded | Stale | Serving | Failed | Removed;
+
+/** The data directory is not open, and nothing is known about it. */
+export interface Closed {
+  readonly state: "closed";
+}
+
+/** Neither this member nor a peer has data, and the backup target is not known to be empty. */
+export interface Empty {
+  readonly state: "empty";
+  /** Why the latest step has left it empty, and how many bytes that step has transferred. */
+  readonly failure?: RestoreFailure | undefined;
+}
+
+export interface RestoreFailure {
+  readonly reason: string;
+  readonly bytes: number;
+}
+
+/** A voter has loaded usable data, and has not started Raft. */
+export interface Loaded {
+  readonly state: "loaded";
+  readonly data: VoterData;
+}
+
+/** A sole voter has closed its data again, because the backup has writes that it lacks. */
+export interface Stale {
+  readonly state: "stale";
+  readonly reason: string;
+}
+
+/** Raft is running, and the ports are open. */
+export interface Serving {
+  readonly state: "serving";
+  /** What a voter had loaded; undefined after a first start, and for a learner. */
+  readonly data: VoterData | undefined;
+  readonly sinceMs: number;
+  readonly revision: number;
+  /** Whether the member has joined its cluster. */
+  readonly isReady: boolean;
+  readonly hasLeader: boolean;
+  /** The member neither campaigns with a shorter log, nor votes for one. 0 imposes no limit. */
+  readonly requiredIndex: number;
+  /** Set if a single member serves around corruption that has proved to be lasting. */
+  readonly corruption: Error | undefined;
+  /** Set while the backup writer waits for permission to start a timeline. */
+  readonly upload: PendingUpload | undefined;
+  /** Set once the member cannot continue. */
+  readonly end: Failed | Removed | undefined;
+}
+
+/** A leader that is not in sync with its backup has compared the two. */
+export interface PendingUpload {
+  readonly history: HistoryState;
+  readonly comparison: Comparison;
+  /** The member's revision in the comparison. */
+  readonly revision: number;
+  readonly isSoleVoter: boolean;
+}
+
+/** The member has stopped, or has not started, because of `error`. */
+export interface Failed {
+  readonly state: "failed";
+  readonly error: Error;
+  /** Both "corruption" and "lost data" make the data unusable, but only corruption may come from a disk that recovers. */
+  readonly kind: "corruption" | "lost data" | "other";
+  readonly wasServing: boolean;
+  /** Set if the member could still serve, and has stopped only to be healed: the revision that it had. */
+  readonly servedRevision?: number | undefined;
+  /** The results of the current attempt to heal the data. */
+  readonly repair?: RepairFailure | undefined;
+  readonly restore?: RestoreFailure | undefined;
+}
+
+/** Why a repair has left the data unchanged. */
+export type RepairFailure =
+  /** The obstacle says nothing about the data: a disk is missing, full or locked, or the member has peers. */
+  | { readonly kind: "blocked"; readonly reason: string }
+  | { readonly kind: "loses keys"; readonly reason: string }
+  /** The result would be the member's state at `revision`, but it may have had later writes. */
+  | { readonly kind: "loses last writes"; readonly reason: string; readonly revision: number };
+
+export interface Removed {
+  readonly state: "removed";
+  /** Whether the member had restarted from its data, and learned of its removal before it was ready. */
+  readonly wasRemovedWhileDown: boolean;
+}
+
+export type BackupState =
+  /** There is no `--backup-to`. `wasUsed` is set if there has been one. */
+  | { readonly state: "disabled"; readonly wasUsed: boolean }
+  | { readonly state: "unasked" }
+  /** The target has not responded in time, or its contents prove nothing. */
+  | { readonly state: "silent"; readonly reason: string }
+  | ({ readonly state: "compared" } & Comparison);
+
+export interface Comparison {
+  /** Undefined if the member lacks nothing. */
+  readonly staleness: Staleness | undefined;
+  /** The histories that a break in the member's history would replace. */
+  readonly related: readonly { readonly end: TimelineLink; readonly revision: number }[];
+}
+
+/** What this process has tried. `attemptsAfter` keeps it current. */
+export interface Attempts {
+  /** Consecutive starts that have ended in a halt, or in a wait for an operator. */
+  readonly failedStarts: number;
+  /** Set from a halt until the member is ready again. */
+  readonly haltError: Error | undefined;
+  /** Consecutive restores of an empty member that have failed at about the same point, and the bytes of the last one. */
+  readonly failedRestores: number;
+  readonly restoreBytes: number;
+  /** Recent attempts to heal, and when the next one may start. */
+  readonly heals: number;
+  readonly healDueMs: number;
+  readonly hasRecheckedRemoval: boolean;
+}

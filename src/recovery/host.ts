@@ -1,0 +1,73 @@
+/** What the loop needs from its environment. embed/recovery-host.ts implements it on real disks, and the simulation on simulated ones. */
+import type { Epoch } from "../backup/timeline-file.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
+import type { HistoryState } from "../server/datadir/history-state.ts";
+import type { EtcdServer } from "../server/etcd-server.ts";
+import type { Comparison, PendingUpload, Policy, RepairFailure, RestoreFailure } from "./facts.ts";
+import type { WaitStep } from "./steps.ts";
+
+/** A member whose Raft is running. */
+export interface RecoveringMember {
+  readonly server: Pick<EtcdServer, "corruption" | "hasLeader" | "log" | "store">;
+  /** Whether the member started from an existing WAL. */
+  readonly hadWal: boolean;
+  /** Resolves when the member has joined its cluster and serves all requests. */
+  readonly started: Promise<void>;
+  /** Resolves with the first unrecoverable error. The caller must then stop the member. */
+  readonly failed: Promise<Error>;
+  /** Resolves when the member has been removed from its cluster. The caller must then stop it. */
+  readonly removed: Promise<void>;
+  /** Transfers leadership, completes in-flight requests and releases all resources. Idempotent. */
+  stop(): Promise<void>;
+}
+
+/** The points at which a member waits for the loop's decision. Both reject if the loop closes the member instead. */
+export interface MemberHooks {
+  /** Called when a voter has loaded existing data. */
+  beforeRaft(data: VoterData): Promise<BackupCheck>;
+  /** Called by a leader that is not in sync with its backup. Resolves with the epoch that its timeline starts, if any. */
+  beforeUpload(upload: PendingUpload): Promise<Epoch | undefined>;
+}
+
+/** "ended" means that the data directory must be opened again: the step is complete, or data has appeared here or on a peer. */
+export type Supervised<Result> = Result | "ended";
+
+export interface RecoveryHost<Member extends RecoveringMember> {
+  readonly policy: Policy;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Requests a shutdown. Every method that waits then returns early. */
+  readonly signal: AbortSignal;
+
+  /**
+   * Resolves with "empty" if neither this member nor a peer has data, and the backup target is not known to be empty.
+   * @param cause Why the data is unusable, if that is already known.
+   * @throws why the member cannot start, or the signal's abort reason.
+   */
+  start(hooks: MemberHooks, cause: Error | undefined): Promise<Member | "empty">;
+  /** Called when a member has opened its ports, and again when it is ready. */
+  onServing(member: Member, isReady: boolean): void;
+  /** Called before a member is stopped. `fatal` is set if the loop will end with the member's failure. */
+  onClosing(member: Member, fatal: Error | undefined): void;
+  /** Reports that a running cluster waits for an operator, or without a `reason` that it no longer does. */
+  reportStale(member: Member, reason: string | undefined): void;
+
+  /** `backup` is "none" if the member has never had one. */
+  readHistory(): Promise<{ history: HistoryState; backup: "configured" | "former" | "none" }>;
+  writeHistory(history: HistoryState): Promise<void>;
+  newEpochId(): string;
+  /** Resolves with the reason if the target's contents prove nothing. @throws if it cannot be read. */
+  askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string>;
+
+  /** Resolves with undefined if the database was replaced. */
+  repair(mayLoseLastWrites: boolean): Promise<RepairFailure | undefined>;
+  restore(): Promise<Supervised<RestoreFailure>>;
+  replace(revisionMin: number): Promise<Supervised<RestoreFailure>>;
+  checkTarget(): Promise<Supervised<RestoreFailure>>;
+  wait(step: WaitStep): Promise<Supervised<"timed out">>;
+  halt(error: Error, forMs: number, needsDatabase: boolean): Promise<void>;
+  /** The error that replaces a wait which the policy forbids. */
+  refusal(step: WaitStep): Error;
+}

@@ -1,0 +1,125 @@
+/** Covers what a real member cannot be made to do at a chosen instant. test/integration/recovery has the real ones. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { CorruptionError } from "../codec/errors/etcd-error.ts";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
+import { silentLogger } from "../lib/testing/silent-logger.ts";
+import type { BackupCheck } from "../replication/raft/bootstrap.ts";
+import { inSync } from "../server/datadir/history-state.ts";
+import type { RecoveringMember, RecoveryHost } from "./host.ts";
+import { runRecovery } from "./loop.ts";
+import { ahead, current, policy, soleVoter } from "./testing/examples.ts";
+
+type Host = RecoveryHost<RecoveringMember>;
+
+const never = (): Promise<never> => new Promise(() => {});
+const unexpected = (): never => assert.fail("the loop has taken an unexpected step");
+
+/** Runs the loop on one member that is ready at once, and that accepts a last write while it stops. */
+function run(
+  changes: Partial<Host>,
+  corruption = { lasting: undefined as Error | undefined, isSingleMember: true },
+) {
+  const [clock, stopping] = [new FakeClock(), new AbortController()];
+  const store = { revision: 100 };
+  const checks: BackupCheck[] = [];
+
+  const member = {
+    server: { corruption, store, hasLeader: true, log: {} },
+    hadWal: true,
+    started: Promise.resolve(),
+    failed: never(),
+    removed: never(),
+    stop: async () => void store.revision++,
+  } as unknown as RecoveringMember;
+
+  const ended = runRecovery({
+    policy: { ...policy, onUnusable: "heal" },
+    clock,
+    logger: silentLogger,
+    signal: stopping.signal,
+    async start(hooks) {
+      checks.push(await hooks.beforeRaft(soleVoter));
+      return member;
+    },
+    onServing() {},
+    onClosing() {},
+    reportStale() {},
+    readHistory: async () => ({ history: inSync, backup: "configured" }),
+    writeHistory: async () => {},
+    newEpochId: () => "new",
+    askBackup: async () => current,
+    repair: unexpected,
+    restore: unexpected,
+    replace: unexpected,
+    checkTarget: unexpected,
+    wait: unexpected,
+    halt: unexpected,
+    refusal: unexpected,
+    ...changes,
+  });
+
+  const advance = async (ms: number) => {
+    await nextIteration();
+    clock.advance(ms);
+    await nextIteration();
+  };
+  const stop = () => {
+    stopping.abort();
+    return ended;
+  };
+  return { checks, advance, stop };
+}
+
+describe("the recovery loop", () => {
+  const lasting = new CorruptionError("a bad row");
+
+  it("requires a backup to have the writes that were in flight when the member stopped", async () => {
+    const required: number[] = [];
+    const replace = async (revisionMin: number) => {
+      required.push(revisionMin);
+      return { reason: "the backup is too old", bytes: 0 };
+    };
+    const loop = run(
+      { repair: async () => ({ kind: "loses keys", reason: "" }), replace },
+      { lasting, isSingleMember: true },
+    );
+
+    await loop.advance(4_000);
+    assert.deepEqual(required, [101]);
+    assert.equal(loop.checks.length, 2, "the member serves its old data again");
+    await loop.stop();
+  });
+
+  it("does not stop a corrupt member that has peers", async () => {
+    const loop = run({}, { lasting, isSingleMember: false });
+    await loop.advance(60_000);
+    assert.equal(loop.checks.length, 1);
+    await loop.stop();
+  });
+
+  it("serves after 3 s if the backup does not respond, even on a full disk", async () => {
+    const loop = run({ askBackup: never, writeHistory: () => Promise.reject(new Error("ENOSPC")) });
+    await loop.advance(2_999);
+    assert.equal(loop.checks.length, 0);
+    await loop.advance(1);
+    assert.equal(loop.checks.length, 1);
+    await loop.stop();
+  });
+
+  it("stops at once while it waits for the backup", async () => {
+    const loop = run({ askBackup: never });
+    await loop.advance(1);
+    await loop.stop();
+    assert.equal(loop.checks.length, 0);
+  });
+
+  it("raises the revision of stale data that it keeps, even if the backup then falls silent", async () => {
+    const responses = [ahead, "no response"];
+    const loop = run({ policy: { ...policy, onStale: "keep" }, askBackup: async () => responses.shift()! });
+    await loop.advance(0);
+    assert.deepEqual([loop.checks[0]?.mustBreak, loop.checks[0]?.issuedRevision], [true, 200]);
+    await loop.stop();
+  });
+});

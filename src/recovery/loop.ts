@@ -1,0 +1,267 @@
+/** The one loop that starts, stops, repairs, restores and restarts a member. It performs the steps of `decide`, and has no policy. */
+import { messageOf } from "../lib/caught.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
+import type { HistoryBreak } from "../replication/raft/break-history.ts";
+import { afterBreak, type HistoryState, inSync, newEpoch } from "../server/datadir/history-state.ts";
+import { attemptsAfter, noAttempts } from "./attempts.ts";
+import { decide } from "./decide.ts";
+import type { BackupState, Comparison, Facts, Failed, MemberState, Policy, RestoreFailure } from "./facts.ts";
+import type { RecoveringMember, RecoveryHost, Supervised } from "./host.ts";
+import { failedWith, MemberRun } from "./member-run.ts";
+import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
+
+/** What a step has changed. */
+type Learned = Pick<Facts, "member"> & Partial<Pick<Facts, "history" | "backup">>;
+
+const closed: MemberState = { state: "closed" };
+
+/** The facts of a process that has just started. */
+export function initialFacts(policy: Policy, member: MemberState = closed): Facts {
+  const backup: BackupState = { state: "unasked" };
+  return { policy, member, history: inSync, backup, attempts: noAttempts, isStopping: false, nowMs: 0 };
+}
+
+/**
+ * Runs a member. Resolves when it has stopped, on request or after its removal from the cluster.
+ * @param first The member's state, if an earlier process has passed it on.
+ * @throws the error with which it cannot start or continue.
+ */
+export function runRecovery<Member extends RecoveringMember>(
+  host: RecoveryHost<Member>,
+  first?: MemberState,
+): Promise<void> {
+  return new RecoveryLoop(host, initialFacts(host.policy, first)).run();
+}
+
+/** Starts a comparison with the backup. An error or a timeout makes the backup "silent". Call `cancel` in any case. */
+export function askWithin(
+  clock: Clock,
+  timeoutMs: number,
+  compare: (signal: AbortSignal) => Promise<Comparison | string>,
+): { readonly response: Promise<BackupState>; cancel(): void } {
+  const { promise: response, resolve } = Promise.withResolvers<BackupState>();
+  const respond = (found: Comparison | string) =>
+    resolve(typeof found === "string" ? { state: "silent", reason: found } : { state: "compared", ...found });
+
+  const abort = new AbortController();
+  const timer = clock.after(timeoutMs, () => respond(`no response within ${timeoutMs / 1000} s`));
+  void compare(abort.signal).catch(messageOf).then(respond);
+
+  const cancel = () => {
+    timer.cancel();
+    abort.abort();
+  };
+  return { response, cancel };
+}
+
+class RecoveryLoop<Member extends RecoveringMember> {
+  readonly #host: RecoveryHost<Member>;
+  #facts: Facts;
+  /** The latest run. It is open while the member is loaded or serving. */
+  #run: MemberRun<Member> | undefined;
+
+  constructor(host: RecoveryHost<Member>, facts: Facts) {
+    this.#host = host;
+    this.#facts = facts;
+  }
+
+  async run(): Promise<void> {
+    const { clock, signal } = this.#host;
+
+    for (;;) {
+      const { policy } = this.#host;
+      this.#facts = { ...this.#facts, policy, isStopping: signal.aborted, nowMs: clock.monotonicMs() };
+      const step = decide(this.#facts);
+      if (step.action === "refuse") throw this.#host.refusal(step.wait);
+      if (step.action === "exit" && step.error !== undefined) throw step.error;
+      if (step.action === "exit") return;
+
+      if ("warning" in step && step.warning) this.#warn(step.warning);
+      const learned = await this.#perform(step).catch((error: unknown) => this.#fail(error));
+
+      const attempts = attemptsAfter(this.#facts, step, learned.member, clock.monotonicMs());
+      this.#facts = { ...this.#facts, ...learned, attempts };
+    }
+  }
+
+  async #perform(step: Exclude<Step, { action: "exit" | "refuse" }>): Promise<Learned> {
+    const host = this.#host;
+
+    switch (step.action) {
+      case "open":
+        return this.#open(undefined);
+      case "rejoin":
+        return this.#open(step.cause);
+      case "ask backup":
+        return this.#askBackup(step.timeoutMs);
+      case "record":
+        return { ...(await this.#observe()), history: await this.#record(step.history) };
+      case "keep": {
+        const history = await this.#record(newEpoch(host.newEpochId(), step.backupRevision));
+        // The comparison depends on the history state.
+        return { member: this.#facts.member, history, backup: { state: "unasked" } };
+      }
+      case "serve":
+        this.#run!.serve(this.#checkOf(step));
+        return this.#observeLoading();
+      case "require":
+        this.#run!.require(step.index);
+        return this.#observe();
+      case "watch":
+        host.reportStale(this.#run!.member!, step.stale);
+        await this.#run!.news(step.forMs);
+        return this.#observe();
+      case "upload":
+        this.#run!.upload(step.epoch);
+        return this.#observe();
+      case "close":
+        return this.#close(step);
+      case "repair":
+        return this.#repair(step.mayLoseLastWrites);
+      case "replace":
+        return this.#replace(step.revisionMin);
+      case "restore":
+        return stillEmpty(await host.restore());
+      case "check target":
+        return stillEmpty(await host.checkTarget());
+      case "wait": {
+        const result = await host.wait(step);
+        // Opening an empty directory again would only get in the way of an operator's restore.
+        const staysEmpty = result === "timed out" && step.data === "empty";
+        return { member: staysEmpty ? { state: "empty" } : closed };
+      }
+      case "halt":
+        await host.halt(step.error, step.forMs, step.needsDatabase);
+        return { member: closed };
+    }
+  }
+
+  /** A step that fails unexpectedly, for example because a port is in use, stops the member. */
+  async #fail(error: unknown): Promise<never> {
+    await this.#run?.close().catch(() => {});
+    throw error;
+  }
+
+  async #open(cause: Error | undefined): Promise<Learned> {
+    this.#run = new MemberRun(this.#host, cause);
+    const learned = await this.#observeLoading();
+
+    const { member } = learned;
+    const wasHalted = this.#facts.attempts.haltError !== undefined;
+    if (wasHalted && member.state === "failed" && member.kind === "other") {
+      this.#host.logger.warn("failed to start the halted member", { error: member.error.message });
+    }
+    return learned;
+  }
+
+  /** Waits until the member is loaded, serves or has failed. Newly loaded data has not been compared with the backup. */
+  async #observeLoading(): Promise<Learned> {
+    const { member } = await this.#observe();
+    if (member.state !== "loaded") return { member };
+
+    const { history, backup } = await this.#host.readHistory();
+    if (backup === "configured") return { member, history, backup: { state: "unasked" } };
+    return { member, history, backup: { state: "disabled", wasUsed: backup === "former" } };
+  }
+
+  async #observe(): Promise<Learned> {
+    return { member: await this.#run!.observe() };
+  }
+
+  /** Leaves the backup unasked if something else happens first. */
+  async #askBackup(timeoutMs: number): Promise<Learned> {
+    const { member, history } = this.#facts;
+    const { data } = member as { readonly data: VoterData };
+    const question = askWithin(this.#host.clock, timeoutMs, (signal) =>
+      this.#host.askBackup(data, history, signal),
+    );
+
+    const backup = await Promise.race([question.response, this.#run!.news()]).finally(question.cancel);
+    return { ...(await this.#observe()), backup: backup ?? { state: "unasked" } };
+  }
+
+  /** A member with a full disk must still start, so the state may exist only in memory. */
+  async #record(history: HistoryState): Promise<HistoryState> {
+    await this.#host.writeHistory(history).catch(() => {});
+    return history;
+  }
+
+  #checkOf({ requiredIndex, mustBreak, backupRevision, breakState }: ServeStep): BackupCheck {
+    const host = this.#host;
+    const { history } = this.#facts;
+
+    // The break must not happen unless it is recorded.
+    const onBreak = async (made: HistoryBreak) => {
+      if (breakState === "new epoch") await host.writeHistory(newEpoch(host.newEpochId(), backupRevision));
+      if (breakState === "uncompared") await host.writeHistory(afterBreak(history, made, host.newEpochId()));
+    };
+    return { requiredIndex, mustBreak, issuedRevision: backupRevision, onBreak };
+  }
+
+  async #close({ next, history, isFatal }: CloseStep): Promise<Learned> {
+    const run = this.#run!;
+    const { member } = run;
+    // Do not retain the stopped server.
+    this.#run = undefined;
+
+    if (history !== undefined) await this.#record(history);
+    if (member) this.#host.onClosing(member, isFatal && next.state === "failed" ? next.error : undefined);
+
+    try {
+      await run.close();
+    } catch (error) {
+      // After a failure, the shutdown usually fails for the same reason.
+      if (next.state !== "failed") return { member: failedWith(error, true) };
+    }
+
+    // Requests that were in flight have raised the revision since the decision.
+    const wasHealthy = next.state === "failed" && next.servedRevision !== undefined;
+    return { member: wasHealthy ? { ...next, servedRevision: member!.server.store.revision } : next };
+  }
+
+  async #repair(mayLoseLastWrites: boolean): Promise<Learned> {
+    const member = this.#facts.member as Failed;
+    const log = this.#host.logger.at("corruption");
+    if (member.repair === undefined) {
+      log.error("this member cannot use its data, and tries to repair or restore it", {
+        error: member.error.message,
+      });
+    }
+
+    const repair = await this.#host.repair(mayLoseLastWrites);
+    if (repair === undefined) return { member: closed };
+
+    log.warn("cannot repair the database", { error: repair.reason });
+    return { member: { ...member, repair } };
+  }
+
+  async #replace(revisionMin: number): Promise<Learned> {
+    const member = this.#facts.member as Failed;
+    const restore = await this.#host.replace(revisionMin);
+    if (restore === "ended") return { member: closed };
+
+    this.#host.logger
+      .at("corruption")
+      .error("failed to repair or restore the data", { error: restore.reason });
+    return { member: { ...member, restore } };
+  }
+
+  #warn({ kind, reason }: Warning): void {
+    const log = this.#host.logger.at("backup");
+
+    if (kind === "uncompared") log.warn("starting without a comparison with the backup", { error: reason });
+    if (kind === "kept") log.warn("keeping this data although the backup has other writes", { reason });
+    if (kind === "forked") {
+      const action = "read the other writes with `etclite utl restore --timeline` into another directory";
+      log.error("this member has accepted writes although the backup has others; both are kept", {
+        reason,
+        action,
+      });
+    }
+  }
+}
+
+function stillEmpty(result: Supervised<RestoreFailure>): Learned {
+  return { member: result === "ended" ? closed : { state: "empty", failure: result } };
+}

@@ -1,0 +1,79 @@
+/** The results of `decide`. loop.ts performs them, and each can be repeated after a crash. */
+import type { Epoch } from "../backup/timeline-file.ts";
+import type { HistoryState } from "../server/datadir/history-state.ts";
+import type { MemberState } from "./facts.ts";
+
+export type Step =
+  /** Loads the data, or bootstraps or joins a cluster. */
+  | { readonly action: "open" }
+  /** Sets unusable data aside once the peers or the shared log can supply a copy. */
+  | { readonly action: "rejoin"; readonly cause: Error }
+  | { readonly action: "ask backup"; readonly timeoutMs: number }
+  | { readonly action: "record"; readonly history: HistoryState; readonly warning?: Warning | undefined }
+  /** Starts a new epoch with the member's data, although the backup has other writes. */
+  | { readonly action: "keep"; readonly backupRevision: number; readonly warning: Warning }
+  | ServeStep
+  /** Changes `Serving.requiredIndex`. */
+  | { readonly action: "require"; readonly index: number }
+  /** Keeps serving until something happens, or for `forMs`. `stale` is the reason if the cluster waits for an operator. */
+  | { readonly action: "watch"; readonly forMs?: number | undefined; readonly stale?: string | undefined }
+  /** Lets the backup writer start its timeline, as the first of `epoch` if that is set. The member is then in sync. */
+  | { readonly action: "upload"; readonly epoch: Epoch | undefined; readonly warning?: Warning | undefined }
+  | CloseStep
+  /** Rebuilds the database, unless that would lose a key or, without `mayLoseLastWrites`, any write. */
+  | { readonly action: "repair"; readonly mayLoseLastWrites: boolean }
+  /** Restores the latest recovery point into an empty data directory. */
+  | { readonly action: "restore" }
+  /** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
+  | { readonly action: "replace"; readonly revisionMin: number }
+  /** Finds out whether the backup target is empty after all. */
+  | { readonly action: "check target" }
+  | WaitStep
+  /** Reports `error` on the client ports for `forMs`, and with `needsDatabase` also while the corrupt file is missing. */
+  | {
+      readonly action: "halt";
+      readonly error: Error;
+      readonly forMs: number;
+      readonly needsDatabase: boolean;
+    }
+  /** Ends the loop. */
+  | { readonly action: "exit"; readonly error?: Error | undefined }
+  /** Ends the loop with the reason for a wait that the policy forbids. */
+  | { readonly action: "refuse"; readonly wait: WaitStep };
+
+export interface Warning {
+  readonly kind: "uncompared" | "kept" | "forked";
+  readonly reason: string;
+}
+
+/** Starts Raft. A forced start always breaks the history first. */
+export interface ServeStep {
+  readonly action: "serve";
+  readonly requiredIndex: number;
+  /** Whether the member would otherwise issue revisions that the backup has. */
+  readonly mustBreak: boolean;
+  /** The revision that a break must rise above. */
+  readonly backupRevision: number;
+  /** The kind of history state that a break records. */
+  readonly breakState: "new epoch" | "uncompared" | "forked";
+}
+
+/** Stops the member and closes its data directory. */
+export interface CloseStep {
+  readonly action: "close";
+  readonly next: MemberState;
+  /** Is recorded first, for the next start. */
+  readonly history?: HistoryState | undefined;
+  readonly warning?: Warning | undefined;
+  /** Whether the process will exit because of a failure. */
+  readonly isFatal?: boolean | undefined;
+}
+
+/** Waits with the data directory closed, for `forMs` or until an operator or a peer supplies data. */
+export interface WaitStep {
+  readonly action: "wait";
+  /** Selects the commands that end the wait. */
+  readonly data: "empty" | "stale";
+  readonly reason: string;
+  readonly forMs: number;
+}

@@ -1,0 +1,72 @@
+/** The commands with which an operator ends a wait. */
+import { resolve } from "node:path";
+import type { Config } from "../config/config.ts";
+
+/** Log fields, each of which describes one way out. */
+export type WaysOut = Readonly<Record<string, string>>;
+
+export function waysOutOfEmpty(config: Config): WaysOut {
+  const command = restoreCommand(config, ownCluster(config));
+  const action =
+    `a restart retries at once; to restore by hand, run \`${command}\` with any flag that the error names; ` +
+    "to start empty, set --backup-on-empty=ignore once";
+  return { action };
+}
+
+/** For a sole or forced voter. It has closed its data directory, and continues by itself after either command. */
+export function waysOutOfStale(config: Config): WaysOut {
+  return {
+    "to-keep-this-data": `run \`${keepCommand(config)}\``,
+    "to-take-the-backup": `run \`${restoreCommand(config, ownCluster(config))} --replace\``,
+  };
+}
+
+export function waysOutOfStaleCluster(config: Config): WaysOut {
+  const cluster = config.initialCluster || "NAME=PEER-URL,...";
+  const others =
+    config.initialClusterState === "auto" ? "the others then rejoin it" : "then add the others again";
+  return {
+    "if-a-member-is-down": "start it, because it may have those writes",
+    "to-keep-this-data": `stop one member, run \`${keepCommand(config)} --force-new-cluster\` for it, and start it; ${others}`,
+    "to-take-the-backup": `stop all members, run \`${restoreCommand(config, cluster)} --replace\` for each, and start them`,
+  };
+}
+
+/** One line, for an error message. */
+export const describeWaysOut = (ways: WaysOut): string =>
+  Object.entries(ways)
+    .map(([name, text]) => (name === "action" ? text : `${name.replaceAll("-", " ")}, ${text}`))
+    .join("; ");
+
+const peerUrlsOf = (config: Config): string[] =>
+  config.initialAdvertisePeerUrls.map(({ href }) => href).sort();
+
+/** A single member, as the automatic restore creates it, so that the peers can join. */
+const ownCluster = (config: Config): string =>
+  peerUrlsOf(config)
+    .map((url) => `${config.name}=${url}`)
+    .join();
+
+const keepCommand = ({ dataDir }: Config): string =>
+  commandLine("keep-data", { "data-dir": resolve(dataDir) });
+
+function restoreCommand(config: Config, initialCluster: string): string {
+  const { backupTo, backupKeyFile, walDir } = config;
+  return commandLine("restore", {
+    from: backupTo.includes("://") ? backupTo : resolve(backupTo),
+    "key-file": backupKeyFile && resolve(backupKeyFile),
+    "data-dir": resolve(config.dataDir),
+    "wal-dir": walDir && resolve(walDir),
+    name: config.name,
+    "initial-cluster": initialCluster,
+    "initial-cluster-token": config.initialClusterToken,
+    "initial-advertise-peer-urls": peerUrlsOf(config).join(),
+  });
+}
+
+/** Omits the flags whose value is empty, and quotes the others for a POSIX shell. */
+function commandLine(command: string, flags: Readonly<Record<string, string>>): string {
+  const quote = (value: string) => `'${value.replaceAll("'", "'\\''")}'`;
+  const args = Object.entries(flags).flatMap(([flag, value]) => (value ? `--${flag} ${quote(value)}` : []));
+  return `etclite utl ${command} ${args.join(" ")}`;
+}

@@ -1,0 +1,111 @@
+/**
+ * How a member's data relates to its backup. The state is stored in a file, which exists only from a break in the history, or from a
+ * start without a comparison, until the next upload. recovery/DESIGN.md has the transitions.
+ */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { replaceFile } from "../../lib/disk.ts";
+import { diskForOwner } from "../../lib/runtime/dir-owner.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { randomU64 } from "../../lib/runtime/random.ts";
+import { readState } from "../../lib/runtime/read-state.ts";
+import { encodeState } from "../../lib/state-file.ts";
+import type { HistoryBreak } from "../../replication/raft/break-history.ts";
+import { names } from "./layout.ts";
+
+/** The backup has writes that this member lacks. */
+export interface Staleness {
+  readonly reason: string;
+  /** The highest revision in the histories that the member would replace if it kept its data. */
+  readonly backupRevision: number;
+  /** A shorter log cannot have all those writes. 0 if they may belong to another cluster. */
+  readonly requiredIndex: number;
+}
+
+/** An epoch that a break has started. The backup does not know yet which histories it replaces. */
+export interface PendingEpoch {
+  readonly id: string;
+  /** Whether the data is meant to replace whatever the backup has. Only a history of this same epoch can then prove it stale. */
+  readonly isChosen: boolean;
+  /** A revision that the backup is known to have, and which the member must rise above; otherwise 0. */
+  readonly backupRevision: number;
+}
+
+/** Where the data ended when the member first ran, or broke its history, without a comparison with the backup. */
+export interface UncomparedEnd {
+  readonly index: number;
+  /** An upper bound. */
+  readonly revision: number;
+  /** The member's revision does not exceed this for as long as it accepts no write. */
+  readonly idleRevision: number;
+}
+
+export type HistoryState =
+  /** The backup continues this data, as far as the member knows. */
+  | { readonly kind: "in sync"; readonly since?: undefined; readonly epoch?: undefined }
+  /** An operator has chosen this data, or it was compared just before a break. */
+  | { readonly kind: "new epoch"; readonly since?: undefined; readonly epoch: PendingEpoch }
+  /** The member has run, or broken its history, without a comparison. */
+  | { readonly kind: "uncompared"; readonly since: UncomparedEnd; readonly epoch?: PendingEpoch | undefined }
+  /** The last comparison proved the data stale. That still applies while the target does not respond. */
+  | {
+      readonly kind: "behind";
+      readonly since: UncomparedEnd;
+      readonly epoch?: PendingEpoch | undefined;
+      readonly staleness: Staleness;
+      readonly isSoleVoter: boolean;
+    }
+  /** The member and the backup each have writes of their own. The next start must rise above `backupRevision`. */
+  | {
+      readonly kind: "forked";
+      readonly since?: undefined;
+      readonly epoch?: undefined;
+      readonly backupRevision: number;
+    };
+
+export const inSync: HistoryState = { kind: "in sync" };
+
+export const newEpochId = (): string => randomU64().toString(16);
+
+/** The state of data that is to replace whatever the backup has. */
+export function newEpoch(id: string, backupRevision = 0): HistoryState {
+  return { kind: "new epoch", epoch: { id, isChosen: true, backupRevision } };
+}
+
+/** The state after a break that no comparison has preceded. The data up to the break is still to be compared. */
+export function afterBreak(state: HistoryState, made: HistoryBreak, epochId: string): HistoryState {
+  const { index, revision, raisedTo } = made;
+  const end = state.since ?? { index, revision, idleRevision: revision };
+
+  // The jump is not a write, but must not hide an earlier one.
+  const hasWritten = revision > end.idleRevision;
+  const since = hasWritten ? end : { ...end, idleRevision: raisedTo };
+
+  // By this ID, a copy of chosen data recognizes the history that another copy has written.
+  const epoch = state.epoch?.isChosen ? state.epoch : { id: epochId, isChosen: false, backupRevision: 0 };
+
+  return state.kind === "behind" ? { ...state, since, epoch } : { kind: "uncompared", since, epoch };
+}
+
+/** A missing or corrupt file means "in sync". */
+export async function readHistoryState(member: string): Promise<HistoryState> {
+  const { value } = await readState<HistoryState>(nodeDisk, join(member, names.historyState));
+  return value?.kind === undefined ? inSync : value;
+}
+
+/** Durable when it resolves. "In sync" removes the file, which needs no disk space. */
+export async function writeHistoryState(member: string, state: HistoryState): Promise<void> {
+  if (state.kind !== "in sync") {
+    await replaceFile(diskForOwner(member), member, names.historyState, encodeState(state));
+    return;
+  }
+
+  await rm(join(member, names.historyState), { force: true });
+  await nodeDisk.syncDir(member);
+}
+
+/** Call it before a break that no comparison has preceded. */
+export async function recordBreak(member: string, made: HistoryBreak): Promise<void> {
+  const state = await readHistoryState(member);
+  await writeHistoryState(member, afterBreak(state, made, newEpochId()));
+}

@@ -1,0 +1,108 @@
+/** A single member with `backup-on-empty: restore` repairs unusable data, or replaces it with its own history. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { lockDir } from "../../../src/lib/runtime/dir-lock.ts";
+import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
+import { repairData } from "../../../src/recovery/repair-data.ts";
+import { keysOf, Site } from "./site.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const slow = { timeout: 120_000 };
+
+const repair = ({ dataDir }: Site, mayLoseLastWrites = true, walDir?: string) =>
+  repairData({ dataDir, walDir }, mayLoseLastWrites, silentLogger);
+
+describe("an embedded member with unusable data", () => {
+  it("rebuilds its database from the WAL, without a restore", slow, async () => {
+    const site = new Site(root);
+    const revision = await site.write(["a", "b"]);
+    site.zeroDatabaseHeader();
+
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["a", "b"]);
+    assert.equal(await etcd.client.kv.put("c", ""), revision + 1);
+  });
+
+  it("restores its own history if nothing local is left", slow, async () => {
+    const site = new Site(root);
+    await site.write(["a", "b"]);
+    site.zeroDatabaseHeader();
+    site.removeWalSegments();
+
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["a", "b"]);
+    assert.equal(site.quarantined.length, 1);
+  });
+
+  it("does not restore the history of a drill", slow, async () => {
+    const site = new Site(root);
+    const early = await site.write(["a"]);
+    await site.write(["b"]);
+    await site.drill(early);
+    site.zeroDatabaseHeader();
+    site.removeWalSegments();
+
+    const lines: string[] = [];
+    await assert.rejects(site.start({ onLog: (line) => lines.push(line) }), /store\.db/);
+    assert.match(lines.join(""), /is not known to be this member's/);
+    assert.deepEqual(site.quarantined, []);
+  });
+});
+
+describe("the automatic repair", () => {
+  it("leaves the data unchanged if it would lose a key", slow, async () => {
+    const site = new Site(root);
+    await site.write(["bad", "good"]);
+    site.corruptValue("bad");
+    site.removeWalSegments();
+    const before = readFileSync(site.database);
+
+    assert.equal((await repair(site))?.kind, "loses keys");
+    assert.deepEqual(readFileSync(site.database), before);
+  });
+
+  it("loses the last writes only if it may, and reports the revision that it would keep", slow, async () => {
+    const site = new Site(root);
+    const revision = await site.write(["a"]);
+    site.removeWalSegments();
+
+    const failure = await repair(site, false);
+    assert.ok(failure?.kind === "loses last writes");
+    assert.equal(failure.revision, revision);
+    assert.equal(await repair(site, true), undefined);
+  });
+
+  it("is blocked while the disk of the WAL may not be mounted", slow, async () => {
+    const site = new Site(root);
+    const walDir = join(site.dir, "wal");
+    await site.write(["a"], { walDir });
+    renameSync(walDir, join(site.dir, "unmounted wal"));
+    mkdirSync(walDir);
+
+    assert.match((await repair(site, true, walDir))!.reason, /may not be mounted/);
+    assert.equal((await repair(site, true, walDir))?.kind, "blocked");
+  });
+
+  it("is blocked by a lock, and by a peer", slow, async () => {
+    const site = new Site(root);
+    {
+      await using etcd = await site.start({ listenPeerUrls: "http://127.0.0.1:0" });
+      const body = JSON.stringify({ peerURLs: ["http://127.0.0.1:1"], isLearner: true });
+      const response = await fetch(`${etcd.endpoint}/v3/cluster/member/add`, { method: "POST", body });
+      assert.ok(response.ok, await response.text());
+    }
+
+    const lock = await lockDir(join(site.dataDir, "member"));
+    const locked = await repair(site).finally(() => lock.release());
+    assert.equal(locked?.kind, "blocked");
+    assert.match(locked.reason, /in use/);
+
+    const withPeer = await repair(site);
+    assert.equal(withPeer?.kind, "blocked");
+    assert.match(withPeer.reason, /belongs to a cluster/);
+  });
+});

@@ -1,0 +1,140 @@
+/** An embedded member with a backup directory, and the commands that an operator runs on its files. */
+import assert from "node:assert/strict";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { readCatalog } from "../../../src/backup/catalog.ts";
+import { revisionOf } from "../../../src/backup/compare.ts";
+import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
+import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
+import { Etcd, type EtcdOptions } from "../../../src/embed/npm/index.ts";
+import { eventually } from "../../framework/report.ts";
+
+export class Site {
+  readonly dir: string;
+  readonly dataDir: string;
+  readonly backupTo: string;
+  readonly database: string;
+
+  constructor(root: string) {
+    this.dir = mkdtempSync(join(root, "site-"));
+    this.dataDir = join(this.dir, "data");
+    this.backupTo = join(this.dir, "backup");
+    this.database = join(this.dataDir, "member", "store", "store.db");
+    mkdirSync(this.backupTo);
+  }
+
+  /** The member restores and heals itself. */
+  start(options: EtcdOptions = {}): Promise<Etcd> {
+    const { dataDir, backupTo } = this;
+    return Etcd.start({
+      dataDir,
+      backupTo,
+      backupOnEmpty: "restore",
+      backupDelayMs: 10,
+      unsafeNoFsync: true,
+      ...options,
+    });
+  }
+
+  /** Starts the member, writes `keys` until they are in the backup, and stops it. Resolves with the last revision. */
+  async write(keys: readonly string[], options?: EtcdOptions): Promise<number> {
+    await using etcd = await this.start(options);
+    let revision = 0;
+    for (const key of keys) revision = await etcd.client.kv.put(key, `value of ${key}`);
+    await this.uploaded(revision);
+    return revision;
+  }
+
+  uploaded(revision: number): Promise<unknown> {
+    return eventually(`revision ${revision} is in the backup`, async () => {
+      const { histories } = await readCatalog(new DirectoryTarget(this.backupTo));
+      return histories.some((history) => revisionOf(history) === revision && history.windows.length > 0);
+    });
+  }
+
+  /** Returns a function that puts the current files back. */
+  saveImage(): () => void {
+    const image = mkdtempSync(join(this.dir, "image-"));
+    cpSync(this.dataDir, image, { recursive: true });
+    return () => {
+      rmSync(this.dataDir, { recursive: true });
+      cpSync(image, this.dataDir, { recursive: true });
+    };
+  }
+
+  /** Returns a function that makes the target reachable again. */
+  unmountBackup(): () => void {
+    const away = join(this.dir, "unmounted");
+    renameSync(this.backupTo, away);
+    writeFileSync(this.backupTo, "");
+    return () => {
+      rmSync(this.backupTo);
+      renameSync(away, this.backupTo);
+    };
+  }
+
+  /** Restores `revision` into another directory, and runs a server with this site's settings on it. */
+  async drill(revision: number): Promise<void> {
+    const dataDir = join(this.dir, "drill");
+    await utl("restore", "--from", this.backupTo, "--data-dir", dataDir, "--to-revision", String(revision));
+    await this.write(["drill"], { dataDir });
+  }
+
+  zeroDatabaseHeader(): void {
+    writeFileSync(this.database, readFileSync(this.database).fill(0, 0, 4096));
+  }
+
+  /** Makes the stored value of `key` fail its checksum. */
+  corruptValue(key: string): void {
+    const before = readFileSync(this.database, "latin1");
+    assert.ok(before.includes(`value of ${key}`));
+    writeFileSync(this.database, before.replaceAll(`value of ${key}`, `vague of ${key}`), "latin1");
+  }
+
+  removeWalSegments(): void {
+    const log = join(this.dataDir, "member", "log");
+    for (const name of readdirSync(log)) if (name.endsWith(".wal")) rmSync(join(log, name));
+  }
+
+  get quarantined(): string[] {
+    return readdirSync(this.dataDir).filter((name) => name.startsWith("lost-"));
+  }
+}
+
+export async function keysOf(etcd: Etcd): Promise<string[]> {
+  const response = await fetch(`${etcd.endpoint}/v3/kv/range`, {
+    method: "POST",
+    body: JSON.stringify({ key: "AA==", range_end: "AA==" }),
+  });
+  const body = await response.text();
+  assert.ok(response.ok, body);
+
+  const { kvs = [] } = JSON.parse(body) as { kvs?: { key: string }[] };
+  return kvs.map(({ key }) => atob(key));
+}
+
+/** Resolves with the output. @throws Error with the output if the command fails. */
+export async function utl(...args: string[]): Promise<string> {
+  let text = "";
+  const append = (chunk: string) => {
+    text += chunk;
+  };
+  if ((await runUtl(args, { out: append, err: append })) !== 0) throw new Error(text);
+  return text;
+}
+
+/** Runs the first `etclite utl` command in `text` that starts with `name`. */
+export function runPrinted(text: string, name: string): Promise<string> {
+  const command = new RegExp(`\`etclite utl (${name} --[^\`]*)\``).exec(text)?.[1];
+  assert.ok(command !== undefined, `no command ${name} in: ${text}`);
+  return utl(...command.replaceAll("'", "").split(" "));
+}
