@@ -1,5 +1,6 @@
 /** The commands with which an operator ends a wait. */
 import { resolve } from "node:path";
+import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 
 /** Log fields, each of which describes one way out. */
@@ -15,7 +16,10 @@ export function waysOutOfEmpty(config: Config): WaysOut {
 
 /** For a sole or forced voter. It has closed its data directory, and continues by itself after either command. */
 export function waysOutOfStale(config: Config): WaysOut {
+  const listsPeers = config.initialCluster !== "" && !listsOneMember(config);
+  const rejoin = "run neither command, but move this member's data directory aside, and let it join them";
   return {
+    ...(listsPeers && { "if-the-other-members-serve": rejoin }),
     "to-keep-this-data": `run \`${keepCommand(config)}\``,
     "to-take-the-backup": `run \`${restoreCommand(config, ownCluster(config))} --replace\``,
   };

@@ -92,6 +92,15 @@ it("a new cluster is not forced on members that have a leader", async () => {
   await start(false, true);
 });
 
+it("a new cluster is not forced beside another one that has a leader and expects this member", async () => {
+  const start = (hasLeader: boolean) =>
+    startBeside(joined({ hasLeader, clusterId: 99n as ClusterId, initialCluster: "a=,b=" }), {
+      forceNewCluster: true,
+    });
+  await assert.rejects(start(true), /in cluster 63, which has a leader: stop that cluster first/);
+  await start(false);
+});
+
 it("a new cluster is not forced on a member that has newer data", async () => {
   const start = (term: number, index: number, forceNewCluster = true) => {
     const last = { term: term as Term, index: index as RaftIndex };
@@ -170,7 +179,8 @@ it("a member whose peers were restored without it replaces its data, unless they
   assert.equal(await outcome(own, { ...restored, tokenDigest: tokenDigest("status", "other") }), "starts");
   assert.equal(await outcome(own, { ...restored, name: "c" }), "starts");
   assert.equal(await outcome(own, { ...restored, hasLeader: false }), "starts");
-  assert.equal(await outcome(own, restored, true), "starts");
+  assert.equal(await outcome(own, { ...restored, hasLeader: false }, true), "starts");
+  assert.match(await outcome(own, restored, true), /stop that cluster first/);
 });
 
 it("a member of a larger cluster waits only for a separate cluster that expects it", async () => {

@@ -369,15 +369,21 @@ function detectStaleIdentity(
 }
 
 /** A forced start removes all peers, which then replace their data with this member's. */
-function checkForcedStart(
-  { clusterId, last }: LocalState,
-  flags: AutoFlags,
-  peers: readonly PolledPeer[],
-): void {
+function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly PolledPeer[]): void {
+  const { clusterId, last } = local;
   const members = sameCluster(clusterId, peers);
   const remedy = `start this member (${flags.dataDir}) without --force-new-cluster`;
   if (members.some(({ status }) => status.hasLeader))
     throw new BootstrapError(`the other members have a leader: ${remedy}`);
+
+  // A restore gives the data another cluster ID, and a forgotten flag would then act on it.
+  const rival = joinedPeers(peers).find(({ status }) => status.hasLeader && isSeparate(local, flags, status));
+  if (rival !== undefined) {
+    throw new BootstrapError(
+      `${describeRival(rival)}, which has a leader: stop that cluster first, or ${remedy}`,
+    );
+  }
+
   const newer = members.find(({ status }) => isNewer(status.last, last));
   if (newer === undefined) return;
   const { name, status } = newer;
