@@ -75,6 +75,7 @@ describe("attemptsAfter", () => {
   it("notes the one start after a removal", () => {
     const removed = { state: "removed", wasRemovedWhileDown: true } as const;
     assert.equal(after({ action: "open" }, removed).hasRecheckedRemoval, true);
+    assert.equal(after({ action: "open" }, closed).hasRecheckedRemoval, false);
     assert.deepEqual(after({ action: "open" }, closed), noAttempts);
     assert.deepEqual(after({ action: "watch" }, removed), noAttempts);
   });

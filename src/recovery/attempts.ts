@@ -44,6 +44,7 @@ export function attemptsAfter(before: Facts, step: Step, member: MemberState, no
 }
 
 function afterRestore(attempts: Attempts, member: MemberState): Attempts {
+  // Stryker disable next-line ConditionalExpression: no other state has a failure
   const failure = member.state === "empty" ? member.failure : undefined;
   if (failure === undefined) return { ...attempts, failedRestores: 0, restoreBytes: 0 };
 
@@ -55,6 +56,7 @@ function afterRestore(attempts: Attempts, member: MemberState): Attempts {
 
 /** Each attempt may copy or download all data, so even one that succeeds delays the next. */
 function afterHealing({ attempts, member, nowMs: startMs }: Facts, nowMs: number): Attempts {
+  // Stryker disable next-line ConditionalExpression: only a member that has failed is healed
   const isFirstStep = member.state === "failed" && member.repair === undefined;
   const isAfterQuietDay = startMs - attempts.healDueMs > dayMs;
 
@@ -65,6 +67,7 @@ function afterHealing({ attempts, member, nowMs: startMs }: Facts, nowMs: number
 }
 
 function afterServing({ attempts, member, nowMs }: Facts): Attempts {
+  // Stryker disable next-line ConditionalExpression: no other state has `isReady`
   if (member.state !== "serving" || !member.isReady) return attempts;
 
   // A member that halts again soon after each start must not restart at a high rate.

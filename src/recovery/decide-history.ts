@@ -66,6 +66,7 @@ function askBackup(history: HistoryState, data: VoterData): Step {
 }
 
 function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | undefined {
+  // Stryker disable next-line ConditionalExpression: no other history has a staleness
   if (backup.state !== "compared") return history.kind === "behind" ? history.staleness : undefined;
 
   // After a break, writes have revisions of their own, and are as acknowledged as those that they lack.

@@ -24,6 +24,7 @@ function decideShutdown({ member }: Facts): Step {
     return { action: "close", next: { state: "closed" } };
   }
 
+  // Stryker disable next-line ConditionalExpression: no other state has a kind
   const hasFailed = member.state === "failed" && member.kind === "other";
   return { action: "exit", error: hasFailed ? member.error : undefined };
 }
