@@ -19,7 +19,7 @@ groups:
       - alert: DiskLostWrites
         expr: etclite_wal_losses_total > 0
         labels: { severity: warning }
-        annotations: { summary: "The disk of member {{ $labels.instance }} has lost synced writes. See docs/operations/corruption.md." }
+        annotations: { summary: "The disk of member {{ $labels.instance }} has lost synced writes. See docs/operations/disaster-recovery.md." }
       - alert: HighNumberOfLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
         labels: { severity: warning }

@@ -1,6 +1,6 @@
 /**
  * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools alike.
- * docs/operations/corruption.md has the table of cases.
+ * src/server/datadir/DESIGN.md has the table of cases.
  */
 
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";

@@ -1,5 +1,5 @@
 /**
- * Decides what a member does about corruption in its own backend. docs/operations/corruption.md states the policy for operators.
+ * Decides what a member does about corruption in its own backend. docs/operations/disaster-recovery.md states the policy for operators.
  *
  * An error is a finding that lasts only while the failed operation keeps failing, so that operation is repeated with backoff.
  *

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { it } from "node:test";
 import { kindOf, layout, names, stagingNames } from "./layout.ts";
 
-it("the guide lists every name, with its kind", () => {
-  const page = readFileSync(new URL("../../../docs/operations/data-directory.md", import.meta.url), "utf8");
+it("the design lists every name, with its kind", () => {
+  const page = readFileSync(new URL("DESIGN.md", import.meta.url), "utf8");
   for (const name of Object.values({ ...names, ...stagingNames }))
     assert.ok(page.includes(`\`${name}\``), name);
   const rows = page.split("\n").map((line) => line.split(" | "));

@@ -1,6 +1,6 @@
 /**
  * The names in a data directory. No other file spells them, except etcd-guard-file.ts, which has etcd's.
- * docs/operations/data-directory.md describes each entry.
+ * DESIGN.md describes each entry.
  *
  * The defaults are `member/store` and `member/log`. If etcd's database (`member/snap`) or WAL (`member/wal`,
  * `--wal-dir`) is on a dedicated disk through a mount point or symlink, etclite uses that disk too, in an

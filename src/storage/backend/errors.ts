@@ -1,6 +1,6 @@
 import { CorruptionError } from "../../codec/errors/etcd-error.ts";
 
-/** The database is corrupt. `message` names the file and the row or page. docs/operations/corruption.md describes what the server does. */
+/** The database is corrupt. `message` names the file and the row or page. docs/operations/disaster-recovery.md describes what the server does. */
 export class BackendCorruptError extends CorruptionError {
   readonly file: string;
   /** The affected row, page or invariant, for example "log row 17". */

@@ -1,4 +1,4 @@
-/** Executes the failure table of docs/operations/automatic-restore.md, row by row, and the three values of `--backup-on-empty`. */
+/** Executes the failure table of docs/operations/disaster-recovery.md, row by row, and the three values of `--backup-on-empty`. */
 
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -406,7 +406,7 @@ export async function checkAutomaticRestore(
   kind: string,
   createTarget: (name: string) => RestrictedTarget,
 ): Promise<void> {
-  const documented = documentedFailures("docs/operations/automatic-restore.md");
+  const documented = documentedFailures("docs/operations/disaster-recovery.md");
   assert.deepEqual(Object.keys(failures), documented, "every row of the failure table has a check");
   for (const [at, [name, { size = 1, settings, run }]] of Object.entries({
     ...failures,

@@ -1,4 +1,4 @@
-/** Builds every cell of the table in docs/operations/corruption.md on the binary, takes the documented way out, and counts the keys. */
+/** Builds every cell of the tables in src/server/datadir/DESIGN.md on the binary, takes the documented way out, and counts the keys. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, truncateSync } from "node:fs";

@@ -170,7 +170,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
   {
     title: "Start-up",
     statement:
-      "A start follows [four rules](../operations/data-directory.md): it deletes no data, serves none that is provably stale, repeats no revision, and names a remedy if it fails.",
+      "[A start](recovery.md) deletes no data, serves none that is provably stale, repeats no revision, and names a remedy if it fails.",
     method:
       "Each kind of deployment gets a random file removed, emptied, zeroed or renamed, or a random sequence of recoveries.",
     command: suite("start-up --sample 1 --jobs 2"),
@@ -232,7 +232,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
   {
     title: "Automatic restore",
     statement: "A cluster restores its backup only when every member's data directory is empty.",
-    method: "Every row of [the failure table](../operations/automatic-restore.md) is executed.",
+    method: "Every row of [the failure table](../operations/disaster-recovery.md#failures) is executed.",
     command: suite("backup --only auto-dir"),
     ...checks("checks"),
   },

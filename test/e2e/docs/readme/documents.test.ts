@@ -13,7 +13,6 @@ const otherPages: Readonly<Record<string, string>> = {
     "the newcomer suite runs the archive commands, and the systemd suite those for disks; the rest needs Docker or a registry",
   "docs/operations/production-deployment.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",
-  "docs/operations/disaster-recovery.md": "the deb suite runs it",
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
   "docs/clients/recipes.md": "the clients suite runs it",
   "docs/clients/javascript-tooling.md": "the package suite runs it",

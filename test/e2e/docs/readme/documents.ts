@@ -81,14 +81,8 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
       "the restored data directory is intact": /^no problems found$/m,
       "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
-    },
-  },
-  {
-    path: "docs/operations/automatic-restore.md",
-    workDir: "empty",
-    expected: {
-      "the key is back": /^greeting\nhello$/m,
-      "the log has the recovery point": /"restored the backup; .*"bumped-to":100000000\d/,
+      "an empty server restores the key": /^greeting\ngood morning\n.*"restored the backup/m,
+      "the log has the recovery point": /"restored the backup; .*"bumped-to":200000000\d/,
     },
   },
   {

@@ -262,8 +262,14 @@ export const guides: readonly Document[] = [
     expected: { "a key keeps its revision": /^"ModRevision" : 42\n"Version" : 1\n"Value" : "hello"$/m },
   },
   {
-    path: "docs/operations/corruption.md",
+    path: "docs/operations/disaster-recovery.md",
     workDir: "empty",
+    notRun: {
+      "systemctl disable": "the deb suite runs it",
+      "utl restore": "the deb suite runs it",
+      "utl snapshot restore": "the deb suite runs it",
+      "systemctl enable": "the deb suite runs it",
+    },
     script: (page) =>
       `${serverFunctions}start\netclite ctl put a 1\nstop\n${page.take("utl repair").replace("/var/lib/etclite/", "")}`,
     expected: { "the database is rebuilt": /^no data was lost$/m },
