@@ -49,3 +49,22 @@ describe("an entry that needs a corrupt row", () => {
     assert.deepEqual(halts, [badRow]);
   });
 });
+
+it("reports an error as lasting, which lets a member replace its data, only after it has recurred for 10 s", async () => {
+  const clock = new FakeClock();
+  const policy = new CorruptionPolicy({
+    cluster: { localId: 1n as MemberId, members: () => [] },
+    clock,
+    logger: silentLogger,
+    replayedIndex: 0 as RaftIndex,
+    halt: assert.fail,
+  });
+  policy.attach({} as Backend, { dropCaches() {} });
+  policy.detected(badRow, () => Promise.reject(badRow));
+
+  await clock.advance(9_999);
+  assert.equal(policy.lasting, undefined);
+
+  await clock.advance(1);
+  assert.equal(policy.lasting, badRow);
+});
