@@ -59,7 +59,7 @@ describe("EncryptedTarget", () => {
     async fresh() {
       const stored = new MemoryTarget();
       // The suite expects the sizes of the contents. age adds a header, and a tag to every 64 KiB.
-      const plainBytes = (bytes: number) => bytes - 198 - 16 * Math.ceil((bytes - 198) / 65_552);
+      const plainBytes = (bytes: number) => bytes - 184 - 16 * Math.ceil((bytes - 184) / 65_552);
       async function* scan(prefix: string) {
         for await (const page of stored.scan(prefix))
           yield page.map(({ name, bytes }) => ({ name, bytes: plainBytes(bytes) }));

@@ -4,7 +4,7 @@ import { concatBytes } from "../lib/bytes.ts";
 import { messageOf } from "../lib/caught.ts";
 import { compileBriefly } from "../lib/runtime/jit.ts";
 import { EntriesFileError } from "./entries-file.ts";
-import { ageMagic, type BackupKeys, permitMagic } from "./keys.ts";
+import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";
 import { BackupKeyError, BadFileError, tryRead } from "./read-files.ts";
 import { CorruptSnapshotError } from "./read-snapshot.ts";
@@ -30,8 +30,6 @@ export class EncryptedTarget implements BackupTarget {
   readonly location: string;
   /** The first one encrypts. Empty without keys. */
   readonly keyIds: readonly string[];
-  /** Whether a file has been read whose writer maintains a permit (auth-permit.ts). Earlier builds did not. */
-  usesPermit = false;
   readonly scan: BackupTarget["scan"] = (prefix, options) => this.#inner.scan(prefix, options);
   readonly directories = () => this.#inner.directories();
   readonly remove = (name: string) => this.#inner.remove(name);
@@ -71,11 +69,10 @@ export class EncryptedTarget implements BackupTarget {
   /** @throws also BackupKeyError, and CorruptSnapshotError or EntriesFileError if the file is not authentic. */
   async *read(name: string, options?: ReadOptions): Chunks {
     if (parseName(name)?.kind === "metadata") return yield* this.#inner.read(name);
-    const source = withFirstChunkOf(permitMagic.length, this.#inner.read(name));
+    const source = withFirstChunkOf(ageMagic.length, this.#inner.read(name));
     try {
       const head = (await source.next()).value!;
       if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
-        this.usesPermit ||= permitMagic.equals(head.subarray(0, permitMagic.length));
         return yield* this.#decrypt(name, streamOf(inSlices([head], source)));
       }
       if (this.#keys !== undefined && !options?.isForComparison) await this.#checkPlaintext(name);

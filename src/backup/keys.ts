@@ -7,10 +7,6 @@ import { messageOf } from "../lib/caught.ts";
 /** The first bytes of every age file. */
 export const ageMagic = Buffer.from("age-encryption.org/v1\n");
 
-/** An empty stanza, which age ignores but authenticates. It shows that the file's writer maintains a permit (auth-permit.ts). */
-const permitStanza = "etclite-1";
-export const permitMagic = Buffer.from(`${ageMagic}-> ${permitStanza}\n`);
-
 /** The identities of one key file. The first encrypts, and all of them decrypt. */
 export interface BackupKeys {
   /** One per identity, in the order of the file; at least one. */
@@ -32,7 +28,6 @@ export async function readKeys(path: string): Promise<BackupKeys> {
   });
   const expected = "expected AGE-SECRET-KEY-..., as written by `etclite utl keygen`";
   const keys = { ids: [] as string[], encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
-  keys.encrypter.addRecipient({ wrapFileKey: () => [new age.Stanza([permitStanza], new Uint8Array(0))] });
   for (const [at, line] of text.split("\n").entries()) {
     const identity = line.trim();
     if (identity === "" || identity.startsWith("#")) continue;

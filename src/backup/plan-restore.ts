@@ -76,8 +76,7 @@ export function planAutomaticRestore(
 ): RestorePlan {
   const plan = planRestore(candidateHistories(catalog, location), {});
   const info = plan.history.lineage.findLast(({ timeline }) => timeline.info)?.timeline.info;
-  // Timelines of earlier versions have no digest.
-  if (info?.tokenDigest === undefined || info.tokenDigest === tokenDigest) return plan;
+  if (info === undefined || info.tokenDigest === tokenDigest) return plan;
   throw new Error(
     `the backup was written by ${describeWriter(info)} with another --initial-cluster-token: ` +
       "if the configuration was copied from another site, correct --backup-to, and otherwise the token",

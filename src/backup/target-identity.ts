@@ -1,7 +1,7 @@
 /** Distinguishes a member's backup directory from whatever else appears at its path, such as an empty mount point. See DESIGN.md. */
 import { join, resolve } from "node:path";
 import type { Checkpoint, TargetIdentity } from "./checkpoint.ts";
-import { formatName, isTimelineId } from "./names.ts";
+import { formatName } from "./names.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
 /** Only the marker's name counts, so that `touch` can create it. It is hidden, so that it survives `rm -r target/*`. */
@@ -33,8 +33,7 @@ export async function confirmIdentity(
   newId: () => string,
 ): Promise<TargetIdentity> {
   if (directory === "") return { directory, id: "" };
-  // Checkpoints of earlier builds have no identity.
-  const known = checkpoint.target ?? (checkpoint.written && { directory, id: checkpoint.written.timeline });
+  const known = checkpoint.target;
   const expected = (known?.directory === directory && known.id) || undefined;
   if (expected !== undefined) {
     if (await target.has(markerPrefix + expected)) return { directory, id: expected };
@@ -52,7 +51,6 @@ export async function confirmIdentity(
 }
 
 async function hasKnownTimeline(target: BackupTarget, checkpoint: Checkpoint): Promise<boolean> {
-  if (checkpoint.target === undefined) return (await target.directories()).some(isTimelineId);
   for (const { timeline } of checkpoint.written ? [checkpoint.written] : (checkpoint.epoch?.replaces ?? []))
     if (await target.has(formatName({ kind: "metadata", timeline }))) return true;
   return false;

@@ -1,4 +1,5 @@
 /** A timeline's metadata, stored as `branch.json`: its writer, its parent and its retention settings. Written before its other files. */
+import { EarlierFormatError } from "../lib/earlier-format-error.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { formatName, isTimelineId } from "./names.ts";
 import { type BackupTarget, readAll } from "./target.ts";
@@ -11,13 +12,12 @@ export interface TimelineLink {
 
 /** The span between two breaks in a cluster's history, such as restores and forced starts. */
 export interface Epoch {
-  /** Random. Empty in files of earlier builds. */
+  /** Random. */
   readonly id: string;
   /** The ends of the histories that the break has replaced. One that grows afterwards belongs to a cluster that still runs. */
   readonly replaces: readonly TimelineLink[];
 }
 
-/** Every optional field is missing in timelines written by earlier versions. */
 export interface TimelineInfo {
   /** Hexadecimal, as etcd prints them. */
   readonly clusterId: string;
@@ -47,7 +47,8 @@ export function describeWriter({ memberName, host }: TimelineInfo): string {
   return host === undefined ? memberName : `${memberName} on ${host}`;
 }
 
-const version = 1;
+/** It stands for the format of all files of the timeline. */
+const version = 2;
 
 /** A link as it is stored. */
 export const linkToJson = (link: TimelineLink | undefined) =>
@@ -63,12 +64,8 @@ export function linkFromJson(value: unknown): TimelineLink | undefined {
 export const epochToJson = (epoch: Epoch | undefined) =>
   epoch && { id: epoch.id, replaces: epoch.replaces.map(linkToJson) };
 
-/** Earlier builds stored only the source of a restore. */
-export function epochFromJson({ epoch, restoredFrom }: Record<string, unknown>): Epoch | undefined {
-  const { id, replaces } = (epoch ?? { id: "", replaces: restoredFrom && [restoredFrom] }) as Record<
-    string,
-    unknown
-  >;
+export function epochFromJson({ epoch }: Record<string, unknown>): Epoch | undefined {
+  const { id, replaces } = (epoch ?? {}) as Record<string, unknown>;
   if (typeof id !== "string" || !Array.isArray(replaces)) return undefined;
   return { id, replaces: replaces.flatMap((link) => linkFromJson(link) ?? []) };
 }
@@ -85,21 +82,25 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
   return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
 }
 
-/** @throws BackupTargetError if the file cannot be read, or an Error if its content is invalid. */
+/** @throws BackupTargetError if the file cannot be read, EarlierFormatError, or an Error if its content is invalid. */
 export async function readTimelineFile(target: BackupTarget, timeline: string): Promise<TimelineInfo> {
   const name = formatName({ kind: "metadata", timeline });
-  const info = decode(new TextDecoder().decode(await readAll(target, name)));
+  const info = decode(
+    new TextDecoder().decode(await readAll(target, name)),
+    `${target.location}: timeline ${timeline}`,
+  );
   if (info !== undefined) return info;
   throw new Error(`${name}: the timeline's metadata is corrupt or was written by a later version`);
 }
 
-function decode(text: string): TimelineInfo | undefined {
+function decode(text: string, description: string): TimelineInfo | undefined {
   let fields: Record<string, unknown>;
   try {
     fields = JSON.parse(text) ?? {};
   } catch {
     return undefined;
   }
+  if (fields["version"] === 1) throw new EarlierFormatError(description, "with an empty backup target");
   const { clusterId, memberId, memberName, host, begun, keyId } = fields;
   const beginMs = Date.parse(String(begun));
   const parent = linkFromJson(fields["parent"]);

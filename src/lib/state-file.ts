@@ -10,11 +10,11 @@ function checksumOf(fields: object): number {
 export const encodeState = (fields: object): string =>
   `${JSON.stringify({ ...fields, crc: checksumOf(fields) })}\n`;
 
-/** Returns undefined if `text` is corrupt. Files of earlier builds have no checksum. */
+/** Returns undefined if `text` is corrupt. */
 export function decodeState<T>(text: string): T | undefined {
   try {
     const { crc, ...fields } = JSON.parse(text);
-    return text.startsWith("{") && (crc === undefined || crc === checksumOf(fields)) ? fields : undefined;
+    return crc === checksumOf(fields) ? fields : undefined;
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 /**
  * A fenced proposal is appended in the term for which it was sent, or never. Its proposer may therefore repeat it after it has applied an
- * entry of a later term without it. A follower fences only for a leader that has offered it: other builds would forward the proposal.
+ * entry of a later term without it. A follower fences only for a leader that has offered it: etcd would forward the proposal.
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { sameBytes } from "../lib/bytes.ts";
@@ -9,7 +9,7 @@ import type { MemberId } from "../lib/ids.ts";
 /** In the `vote` field of a heartbeat, which etcd ignores. */
 export const fenceOffer = 1n as MemberId;
 
-/** Unlike the term, the context survives forwarding by an earlier build. */
+/** The `context` of a fenced proposal. */
 export const fenceContext = Uint8Array.of(0x46);
 
 export const isFenced = ({ type, context }: Message): boolean =>

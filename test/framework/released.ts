@@ -4,14 +4,9 @@ import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
 
-/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. */
-const commits = {
-  "0.1.0": "26d08e24819d067ea76cad1f2fba6898dd6a7d60",
-} as const;
+export const releasedVersions = ["0.1.0"] as const;
 
-export type Released = keyof typeof commits;
-
-export const releasedVersions = Object.keys(commits) as readonly Released[];
+export type Released = (typeof releasedVersions)[number];
 
 /** Returns the path of a released version's binary, compiling it on first use. */
 export async function releasedBinary(version: Released): Promise<string> {
@@ -33,15 +28,23 @@ export async function releasedBinary(version: Released): Promise<string> {
   return binary;
 }
 
-/** Rejects if the repository has neither the tag nor the commit. */
+/** Resolves with the commit of a version's tag, such as "v0.1.0", or with undefined if there is none. */
+export async function taggedCommit(version: Released): Promise<string | undefined> {
+  const args = ["rev-parse", "--verify", "--quiet", `refs/tags/v${version}^{commit}`];
+  const { status, stdout } = await exec("git", args, { cwd: repository });
+  return status === 0 ? stdout.trim() : undefined;
+}
+
+/** Until a version has a tag, the commit that last regenerated its fixtures stands for it. Unlike a hash, that survives a rebase. */
 async function commitOf(version: Released): Promise<string> {
-  for (const name of [`refs/tags/v${version}`, commits[version]]) {
-    const { status, stdout } = await exec("git", ["rev-parse", "--verify", "--quiet", `${name}^{commit}`], {
-      cwd: repository,
-    });
-    if (status === 0) return stdout.trim();
-  }
-  throw new Error(
-    `this clone has neither the tag v${version} nor the commit ${commits[version]}: git fetch --tags --unshallow`,
-  );
+  const tagged = await taggedCommit(version);
+  if (tagged !== undefined) return tagged;
+
+  const git = async (...args: string[]) => (await mustExec("git", args, { cwd: repository })).stdout.trim();
+  // The oldest commit of a shallow clone seems to add every file.
+  if ((await git("rev-parse", "--is-shallow-repository")) === "true")
+    throw new Error(
+      `this clone has neither the tag v${version} nor the history: git fetch --tags --unshallow`,
+    );
+  return git("log", "-1", "--format=%H", "--", `test/fixtures/${version}/alone.tar.gz`);
 }

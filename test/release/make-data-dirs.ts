@@ -1,6 +1,7 @@
 /**
  * `bun test/release/make-data-dirs.ts 0.1.0` builds a released version, has it write the fixtures in
- * test/fixtures/0.1.0, and records its responses. The README.md there describes the contents.
+ * test/fixtures/0.1.0, and records its responses. Without a tag, it builds the working tree.
+ * The README.md there describes the contents.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -12,17 +13,24 @@ import { Auth, KV, Lease, Maintenance } from "../../src/codec/gen/etcdserverpb/r
 import { Cluster } from "../framework/cluster/cluster.ts";
 import { mustExec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
-import { type Released, releasedBinary } from "../framework/released.ts";
+import { type Released, releasedBinary, taggedCommit } from "../framework/released.ts";
 import { eventually } from "../framework/report.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import { type Login, TestClient } from "../framework/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
-const binary = await releasedBinary(version);
 const scratch = scratchDir("data-folders");
+const binary = (await taggedCommit(version)) ? await releasedBinary(version) : await compileWorkingTree();
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });
+
+async function compileWorkingTree(): Promise<string> {
+  const outfile = join(scratch, "etclite");
+  const args = ["run", "compile", "--", "--no-aot", "--outfile", outfile];
+  await mustExec("npm", args, { cwd: repository, timeoutMs: 600_000 });
+  return outfile;
+}
 
 /** Low enough that the WAL contains snapshot records, with entries after the last one. */
 const settings = { "snapshot-count": 40, "snapshot-catchup-entries": 5 };

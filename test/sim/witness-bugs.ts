@@ -76,7 +76,12 @@ export const witnessBugs: readonly InjectedBug[] = [
     name: "a missing record that counts as free",
     witnessFaults: ["link failure", "link failure", "record deleted"],
     onServer: patchVotes(async (request, { log }, { witness }) => {
-      const value = JSON.stringify({ id: formatId(request.to), term: 0, holder: "0" });
+      const value = JSON.stringify({
+        id: formatId(request.to),
+        term: 0,
+        holder: "0",
+        store: witness!.storeId,
+      });
       if (witness!.stored === undefined) witness!.stored = { value, version: "free" };
       await log.witness.inspectHere();
       return request;

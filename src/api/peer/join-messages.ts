@@ -2,6 +2,7 @@
 
 import type { Member as MemberMessage } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { fromBinary, toBinary } from "../../codec/messages.ts";
+import { EarlierFormatError } from "../../lib/earlier-format-error.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { BootstrapStatus, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
 import type { Member } from "../../state/membership/member.ts";
@@ -48,20 +49,20 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
 /** @throws Error if the bytes are not a status. */
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
   const { unjoined, joined, tokenDigest, ...message } = fromBinary("BootstrapStatus", bytes);
+  // Treated as another cluster's member, it would be ignored, and this member could bootstrap beside it.
+  if (tokenDigest === "") throw new EarlierFormatError("the peer's status", "as a new cluster");
   const initial = message.decision.map(({ name, nonce, peerUrls }) => ({ name, nonce, peerUrls }));
   const header = { tokenDigest, decision: initial.length === 0 ? undefined : initial };
   if (joined) {
     const { name, initialCluster, hasLeader, isRemoved, isConnected } = joined;
     const members = joined.members.map(fromMessage);
-    // Older versions do not send their member ID.
-    const onlyId = members.length === 1 ? members[0]!.id : 0n;
     return {
       kind: "joined",
       ...header,
       name,
       initialCluster,
       clusterId: joined.clusterId as ClusterId,
-      memberId: (joined.memberId || onlyId) as MemberId,
+      memberId: joined.memberId as MemberId,
       members,
       hasLeader,
       leaderId: joined.leaderId as MemberId,

@@ -58,7 +58,7 @@ export function requestMaintenance(
       const command = kind === "defragment" ? "defrag" : `move-leader ${formatId(memberId)}`;
       throw new EtcdError(
         GrpcCode.unimplemented,
-        `etclite: ${member.name} runs etcd or an earlier etclite, which accepts this request only from clients; ` +
+        `etclite: ${member.name} runs etcd, which accepts this request only from clients; ` +
           `run: etcdctl --endpoints=${member.clientUrls[0]} ${command}`,
       );
     }

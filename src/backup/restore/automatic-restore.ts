@@ -153,7 +153,7 @@ class Attempt {
 
     const [keyId] = opened.keyIds;
     const needsPermit = keyId !== undefined && !enablesAuth && !(await hasAuthentication(store.dir));
-    if (needsPermit && opened.usesPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
+    if (needsPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
 
     const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
     for (let failures = 1; ; failures++) {

@@ -128,12 +128,10 @@ async function logHolds(
   let isSame = true;
   let next = 0;
   const compare = (run: EntryRun) => {
-    // Earlier versions uploaded entries without redacting them.
-    const redacted = decodeEntries(redactEntries(run, server.isRejected).records);
-    for (const [at, entry] of decodeEntries(run.records).entries()) {
+    for (const entry of decodeEntries(redactEntries(run, server.isRejected).records)) {
       const expected = entries[next];
       if (expected === undefined) return;
-      isSame &&= isSameEntry(redacted[at]!, expected) || isSameEntry(entry, expected);
+      isSame &&= isSameEntry(entry, expected);
       next++;
     }
   };

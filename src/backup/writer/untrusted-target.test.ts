@@ -30,18 +30,13 @@ function unmount({ files }: MemoryTarget): () => void {
 }
 
 describe("the identity of a directory target", () => {
-  for (const when of ["while running", "at a restart", "at an upgrade"]) {
+  for (const when of ["while running", "at a restart"]) {
     it(`keeps the backup out of a mount point that is empty ${when}`, async () => {
       const target = new MemoryTarget();
       const member = await running(target);
       let comparisons = 0;
       member.history = { beforeUpload: async () => comparisons++ < 0, clear: async () => {} };
       if (when !== "while running") await member.writer.stop();
-      if (when === "at an upgrade")
-        member.checkpointText = encodeCheckpoint({
-          ...decodeCheckpoint(member.checkpointText),
-          target: undefined,
-        });
       const mount = unmount(target);
       if (when !== "while running") await member.startWriter({ delayMs: 1000 });
       await member.write(1);

@@ -136,8 +136,7 @@ function sharedLogAdvice(members: readonly MemberState[]): string {
 /** Returns the product and its version, or undefined if the member has not reported one. */
 function versionOf({ status, etclite_version }: MemberState): string | undefined {
   if (etclite_version) return `etclite ${etclite_version}`;
-  // Earlier versions of etclite report a complete status without their own version. etcd reports only a version.
-  return status && (status.header ? "etclite (earlier version)" : `etcd ${status.version}`);
+  return status && `etcd ${status.version}`;
 }
 
 function clusterFacts({ members, leader, alarms }: ClusterState): Fact[] {

@@ -98,7 +98,7 @@ export interface RaftPeers {
    * error if the leader is unreachable.
    */
   promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]>;
-  /** Makes a member read the witness's record. Undefined if it runs etcd or an earlier etclite. Rejects if it is unreachable. */
+  /** Makes a member read the witness's record. Undefined if it runs etcd. Rejects if it is unreachable. */
   witnessStatus(member: Member): Promise<WitnessStatus | undefined>;
   /** Forwards a join request to the leader. Rejects if the member is unreachable or not the leader. */
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;

@@ -21,7 +21,7 @@ export const sustainedRounds = 32;
 const roundLeakMs = 12;
 /** With this election timeout, every second heartbeat still gives five per timeout, the minimum that etcd accepts. */
 const skippingElectionTicksMin = 10;
-/** The context of a MsgAppResp from a member without watchers. etcd and older members neither send nor read it. */
+/** The context of a MsgAppResp from a member without watchers. etcd neither sends nor reads it. */
 const noWatchers = Uint8Array.of(1);
 
 export interface OutboxOptions {

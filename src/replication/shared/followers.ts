@@ -2,7 +2,7 @@
 import type { Message } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 
-/** The first byte of a heartbeat's context. A response repeats it, which a leader of an earlier version needs for a transfer. */
+/** The first byte of a heartbeat's context. */
 export const HeartbeatKind = {
   /** Announces a new record. It gets no response. */
   appended: 0,

@@ -331,7 +331,6 @@ export class LogNode {
     this.#send({
       type: MessageType.heartbeatResp,
       to,
-      context: context.slice(0, 1),
       reject: this.leader !== to,
     });
     // A claim would hardly ever win against a busy leader's appends.

@@ -15,9 +15,9 @@ export interface LogRecord {
 /**
  * What has happened to the log since it was last settled. A "restore" has put back an earlier copy. After a "promotion",
  * another server holds the log, with or without its latest entries. A "rewrite" has stored the rows again, either for
- * maintenance or from an earlier copy. "unrecorded": the log has never been settled.
+ * maintenance or from an earlier copy.
  */
-export type Move = "restore" | "promotion" | "rewrite" | "unrecorded";
+export type Move = "restore" | "promotion" | "rewrite";
 
 export interface LogTail {
   readonly end: LogPosition;
@@ -84,7 +84,7 @@ export interface LogStore {
 
   /**
    * Resolves to undefined if no log exists. Changes nothing.
-   * @throws LogStoreError, permanent, if the location holds foreign data or a newer format, or if privileges are missing.
+   * @throws LogStoreError, permanent, if the location holds foreign data or another format, or if privileges are missing.
    */
   inspect(): Promise<LogSummary | undefined>;
 

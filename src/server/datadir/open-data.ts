@@ -22,6 +22,7 @@ import { openBackend } from "../../storage/backend/open.ts";
 import { MemoryWal } from "../../storage/wal/memory-wal.ts";
 import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
+import { checkFormat } from "./check-format.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
@@ -228,6 +229,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     lock.release();
   };
   try {
+    await checkFormat(await takeInventory(dirs));
     await reviewForcedMarker(member, config, logger);
     for (;;) {
       const found = await takeInventory(dirs);

@@ -42,7 +42,10 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
   const path = pathIn(memberDir);
   type Stored = { clusterId: string; memberId: string; lostPosition?: LostPosition };
   const { value, isCorrupt } = await readState<Stored>(nodeDisk, path);
-  if (isCorrupt) throw new Error(`${path} is corrupt: remove the data directory, which is only a cache`);
+  if (isCorrupt)
+    throw new Error(
+      `${path} is corrupt or from an earlier build: remove the data directory, which is only a cache`,
+    );
   return (
     value && {
       ...value,

@@ -14,7 +14,7 @@ export interface ScaleOptions {
   readonly dir: string;
   /** The number of entries files; 4,380,000 are one year. */
   readonly files: number;
-  /** Files per timeline. The server writes 4,096; earlier versions had no limit. */
+  /** Files per timeline. The server writes 4,096. */
   readonly timelineFiles: number;
 }
 

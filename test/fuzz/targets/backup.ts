@@ -66,7 +66,6 @@ export async function open(): Promise<Target> {
     dictionary: [
       '"parent":',
       '"grandparent":',
-      '"restoredFrom":',
       '"epoch":{"id":"a","replaces":[',
       `{"branch":"${parseName(name)!.timeline}","index":3}`,
       "9999",

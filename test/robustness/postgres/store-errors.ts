@@ -221,8 +221,13 @@ async function checkSchemas(report: Report, server: PostgresServer): Promise<voi
   });
   await report.check("a newer format", async () => {
     await works(server.url({ schema: "newer" }));
-    await server.sql("UPDATE newer.cluster SET format = 2; DROP TABLE newer.part");
-    await unusable(server.url({ schema: "newer" }), /has format 2, .* upgrade etclite/);
+    await server.sql("UPDATE newer.cluster SET format = 3; DROP TABLE newer.part");
+    await unusable(server.url({ schema: "newer" }), /has format 3, .* upgrade etclite/);
+  });
+  await report.check("an earlier format", async () => {
+    await works(server.url({ schema: "earlier" }));
+    await server.sql("UPDATE earlier.cluster SET format = 1; ALTER TABLE earlier.cluster DROP origin");
+    await unusable(server.url({ schema: "earlier" }), /earlier etclite build.*snapshot save/);
   });
   await report.check("a log that was damaged by hand", async () => {
     const url = server.url({ schema: "damaged" });
@@ -250,21 +255,6 @@ const weakenings = [
 ] as const;
 
 async function checkKeys(report: Report, server: PostgresServer): Promise<void> {
-  await report.check("a log without an origin that the role does not own", () =>
-    withStore(server.url({ schema: "earlier" }), "", async (store) => {
-      await createTestLog(store);
-      await server.sql(
-        `ALTER TABLE earlier.cluster DROP origin, OWNER TO postgres; GRANT ALL ON earlier.cluster TO ${owner}`,
-      );
-      const settle = () => store.settle(() => undefined);
-      const { message } = await settle().then(
-        () => assert.fail("settled"),
-        (error: Error) => error,
-      );
-      await server.sql(message.split("run as the owner: ")[1]!);
-      await settle();
-    }),
-  );
   for (const [table, change] of weakenings) {
     await report.check(`ALTER TABLE ${table} ${change}`, async () => {
       const schema = newSchema();

@@ -280,6 +280,19 @@ describe("a pair with a witness", () => {
     assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
   });
 
+  it("does not elect a member from a record that names no store", async () => {
+    const { pair, cluster, witness, leader, follower } = await started();
+    const stored = witness.stored!;
+    follower.crash("power");
+    await pair.pauseMs(leader);
+    leader.crash("power");
+    const value = JSON.stringify({ ...JSON.parse(stored.value), store: undefined });
+    witness.stored = { ...stored, value };
+    follower.start();
+    await cluster.run(10_000);
+    assert.equal(await pair.pauseMs(follower), Number.POSITIVE_INFINITY);
+  });
+
   for (const gapMs of [0, 30, 300, 3_000]) {
     for (const role of ["leader", "follower"] as const) {
       it(`starts the ${role} alone after it was shut down ${gapMs} ms before its peer`, async () => {

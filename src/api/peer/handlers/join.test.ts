@@ -10,7 +10,7 @@ import {
   type JoinResponse,
 } from "../../../replication/raft/auto/protocol.ts";
 import type { Member } from "../../../state/membership/member.ts";
-import { joinPath, statusPath } from "../join-messages.ts";
+import { decodeStatus, encodeStatus, joinPath, statusPath } from "../join-messages.ts";
 import { fetchStatus, requestJoin } from "../requests/join.ts";
 import { requestOptions, TestMember } from "../testing/test-member.ts";
 
@@ -38,6 +38,11 @@ const status: Joined = {
   decision: [{ name: "n1", nonce: "a", peerUrls: ["http://n1:2380"] }],
   caller: { isRemoved: false, isConnected: true, matchIndex: (2 ** 40) as RaftIndex },
 };
+
+it("rejects the status of an earlier build, which has no token digest", () => {
+  const bytes = encodeStatus({ ...status, tokenDigest: "" });
+  assert.throws(() => decodeStatus(bytes), /earlier etclite build.*snapshot save/);
+});
 
 describe("a member that starts with --initial-cluster-state auto", () => {
   let auto: TestMember;

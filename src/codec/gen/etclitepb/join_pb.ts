@@ -40,7 +40,7 @@ export type BootstrapStatus = Message<"etclitepb.BootstrapStatus"> & {
   decision: InitialMember[];
 
   /**
-   * Digest of `--initial-cluster-token`. Empty from versions that do not send it.
+   * Digest of `--initial-cluster-token`.
    *
    * @generated from field: string token_digest = 4;
    */
@@ -203,8 +203,6 @@ export type Joined = Message<"etclitepb.Joined"> & {
   matchIndex: bigint;
 
   /**
-   * This field and the following ones are unset in responses of versions that do not send them.
-   *
    * @generated from field: uint64 last_term = 7;
    */
   lastTerm: bigint;

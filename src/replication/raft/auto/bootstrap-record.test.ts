@@ -4,18 +4,24 @@ import { readFile, replaceFile } from "../../../lib/disk.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
 import { recordFile } from "./bootstrap-record.ts";
 
-it("reads a record without a checksum, and treats a corrupt one as missing", async () => {
+it("treats a corrupt record as missing, also if it has lost its checksum", async () => {
   const disk = new FaultDisk();
   await disk.makeDir("/member");
-  const file = recordFile(() => disk, "/member", "record", assert.fail);
+  const file = recordFile(
+    () => disk,
+    "/member",
+    "record",
+    () => "first",
+  );
   assert.equal(await file.read(), undefined);
-  await replaceFile(disk, "/member", "record", '{"nonce":"first"}\n');
   await file.update({ hasYielded: true });
   assert.deepEqual(await file.read(), { nonce: "first", hasYielded: true });
   const text = new TextDecoder().decode(await readFile(disk, "/member/record"));
   for (const corrupt of [
     "",
     "0",
+    '{"nonce":"first"}\n',
+    text.replace("crc", "crb"),
     "\0".repeat(text.length),
     text.slice(0, -5),
     text.replace("first", "firsu"),

@@ -84,10 +84,7 @@ export class LearnerAdmission {
   #rejectForeign(request: JoinRequest, origin: JoinOrigin): JoinResponse | undefined {
     const { cluster, auto, audit } = this.#options;
     let reason: string;
-    if (request.tokenDigest === "")
-      reason = "the join request has no cluster token: upgrade the joining member";
-    else if (request.tokenDigest !== tokenDigest("join", auto.token))
-      reason = "--initial-cluster-token mismatch";
+    if (request.tokenDigest !== tokenDigest("join", auto.token)) reason = "--initial-cluster-token mismatch";
     else if (request.clusterId !== cluster.id) reason = "cluster ID mismatch";
     else return undefined;
     audit?.recordDenial(callOf(origin), undefined, new EtcdError(GrpcCode.permissionDenied, reason));

@@ -29,9 +29,9 @@ export interface AutoFlags {
 export type BootstrapStatus = Unjoined | Joined;
 
 interface StatusHeader {
-  /** `--name`. Empty in a `Joined` status from an older version. */
+  /** `--name`. */
   readonly name: string;
-  /** `tokenDigest("status", token)`. Empty in a status from an older version. */
+  /** `tokenDigest("status", token)`. */
   readonly tokenDigest: string;
   /** `--initial-cluster`, as `formatCluster` writes it. */
   readonly initialCluster: string;
@@ -255,23 +255,13 @@ export function pollPeers(
   return Promise.all(peers.map(([name, urls]) => poll(name, urls)));
 }
 
-export const hasOtherToken = (flags: AutoFlags, status: BootstrapStatus): boolean => {
-  if (status.tokenDigest !== "") return status.tokenDigest !== tokenDigest("status", flags.token);
-  // Older versions send no digest, but their cluster ID derives from the token and the decision.
-  if (status.kind !== "joined" || status.decision === undefined) return false;
-  return clusterOf(status.decision, flags.token).clusterId !== status.clusterId;
-};
+export const hasOtherToken = (flags: AutoFlags, status: BootstrapStatus): boolean =>
+  status.tokenDigest !== tokenDigest("status", flags.token);
 
 /** Why `status` is not from the member `name` of the cluster in `flags`; undefined if it is. */
 function mismatch(flags: AutoFlags, name: string, status: BootstrapStatus): string | undefined {
   if (hasOtherToken(flags, status)) return "the server has a different --initial-cluster-token";
-  if (status.kind === "joined" && status.name === "") {
-    const isListed = status.members.some((member) => member.name === name);
-    return isListed ? undefined : `the server's cluster has no member named ${name}`;
-  }
-  if (status.name !== name) return `the server's name is ${status.name}, not ${name}`;
-  const isUnverified = status.tokenDigest === "" && status.initialCluster !== formatCluster(flags.urlsByName);
-  return isUnverified ? "the server has a different --initial-cluster" : undefined;
+  return status.name !== name ? `the server's name is ${status.name}, not ${name}` : undefined;
 }
 
 /** Log fields for the peers that have no status. */

@@ -6,7 +6,7 @@ import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { initialMembers } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
 import { memoryRecord } from "./bootstrap-record.ts";
-import { type AutoFlags, AutoUnsupportedError, clusterOf, type Joined, statusHeader } from "./protocol.ts";
+import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
 import { type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
 
 class QuickClock extends FakeClock {
@@ -117,13 +117,9 @@ it("a join response from a different cluster is ignored", async () => {
   assert.equal(await resolve(flags, async () => leader(flags), { joinedId: 2n as ClusterId }), undefined);
 });
 
-it("the token of a version that sends no digest is verified through its cluster ID", async () => {
+it("a member that reports no token is not joined", async () => {
   const flags = flagsOf("a", "b");
-  const decision = [{ name: "a", nonce: "n", peerUrls: ["http://a:2380"] }];
-  const older = (token: string) => async () =>
-    leader(flags, { name: "", tokenDigest: "", decision, clusterId: clusterOf(decision, token).clusterId });
-  assert.equal((await resolve(flags, older("token")))?.localId, 5n);
-  assert.equal(await resolve(flags, older("other")), undefined);
+  assert.equal(await resolve(flags, async () => leader(flags, { tokenDigest: "" })), undefined);
 });
 
 it("a caller delays the bootstrap unless it has a different token", async () => {

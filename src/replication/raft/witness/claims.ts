@@ -167,7 +167,7 @@ export class Claims {
   }
 
   #admitsClaim({ from, entries, logTerm }: Message): boolean {
-    const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data));
+    const rival = entries[0] && parseClaim(new TextDecoder().decode(entries[0].data), JSON.parse);
     const { own } = this;
     if (rival === undefined) {
       if (own && this.#isLastLeader && logTerm > own.term) this.#diverge(from);

@@ -67,7 +67,8 @@ export class WitnessRegister {
 
   /** As of the latest request that succeeded, the latest first. */
   get records(): WitnessRecord[] {
-    return this.#all.filter(({ store }) => store === undefined || store === this.#stored?.storeId);
+    const isRetired = ({ store, term }: WitnessRecord) => store === undefined && term === finalTerm;
+    return this.#all.filter((record) => record.store === this.#stored?.storeId || isRetired(record));
   }
 
   find(id: string | undefined): WitnessRecord | undefined {

@@ -13,7 +13,7 @@ export interface WitnessRecord {
   readonly holder: string;
   /** The latest term in which both members are known to have stored an entry. */
   readonly pairedTerm?: number | undefined;
-  /** The `storeId` that it was written to. In any other store it counts as missing. Earlier versions did not write it. */
+  /** The `storeId` that it was written to. In any other store it counts as missing. A retired record has none, and counts everywhere. */
   readonly store?: string | undefined;
   /** Set if a solo leader has written it again. Its peer may still use the original, at another location. */
   readonly isRecreated?: boolean | undefined;
@@ -73,10 +73,13 @@ export function parseRecords(value: string): WitnessRecord[] | undefined {
   }
 }
 
-/** Returns undefined unless `text` is the JSON of a claim, with a correct checksum or none. */
-export function parseClaim(text: string): Claim | undefined {
+/** Returns undefined unless `text` is a claim. A file has a checksum; for a peer's message, `decode` is `JSON.parse`. */
+export function parseClaim(
+  text: string,
+  decode: (text: string) => Claim | undefined = decodeState,
+): Claim | undefined {
   try {
-    const claim = decodeState<Claim>(text);
+    const claim = decode(text);
     return claim && isRecord(claim) && [claim.base, ...(claim.starts ?? [])].every(isPosition)
       ? claim
       : undefined;

@@ -417,7 +417,7 @@ export class Witness implements WitnessControl {
       problem,
     });
     return this.#options.peers.witnessStatus(peer).then(
-      (status) => status ?? unknown("it runs etcd or an earlier etclite: upgrade it"),
+      (status) => status ?? unknown("it runs etcd: replace it with etclite"),
       (error: unknown) => unknown(`it does not respond: ${toError(error).message}`),
     );
   }
@@ -502,10 +502,9 @@ export class Witness implements WitnessControl {
       return;
     }
     // A record from this term or a later one is possible after lost WAL tails, and would not elect the follower.
-    // One without `store` is from a version that did not test the store with concurrent writes.
     const record = this.#record;
     if (node.isSolo) return;
-    if (record?.store !== undefined && record.term < term) {
+    if (record !== undefined && record.term < term) {
       if (this.#mustNoteTerm && !this.#isVoting) await register.write({ ...record, pairedTerm: term });
       return;
     }

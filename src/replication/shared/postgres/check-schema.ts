@@ -1,5 +1,6 @@
 /** Determines what a schema holds and whether the user may use it, without changing anything. */
 
+import { EarlierFormatError } from "../../../lib/earlier-format-error.ts";
 import { permanent, transient } from "./failures.ts";
 import type { Query } from "./primary-connection.ts";
 import { describeSchema, format, primaryKeys, schemaStatements } from "./statements.ts";
@@ -64,6 +65,9 @@ export async function checkSchema(
     throw unusable(
       `the log has format ${stored}, but this version supports only format ${format}; upgrade etclite`,
     );
+  }
+  if (stored !== undefined && stored < format) {
+    throw unusable(new EarlierFormatError("the log", "into an empty schema").message);
   }
   // pg_restore creates the keys last, so they also show that all rows have been loaded.
   for (const [table, key] of Object.entries(primaryKeys)) {

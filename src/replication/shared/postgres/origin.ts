@@ -6,10 +6,9 @@ import type { Move } from "../log-store.ts";
 type Origin = readonly [rows: string, server: string, recoveryTarget: string];
 
 export interface OriginRow {
-  /** Null in a log from an earlier version. */
+  /** Null only if someone has erased it. */
   readonly recorded: Origin | null;
   readonly current: Origin;
-  readonly has_column: boolean;
   readonly end_index: string;
   readonly end_term: string;
   readonly now_ms: string;
@@ -19,7 +18,7 @@ export interface OriginRow {
 const tableOf = (rows: string): string | undefined => rows.split("/")[0];
 
 export function moveOf({ recorded, current: [rows, server, recoveryTarget] }: OriginRow): Move | undefined {
-  if (recorded === null) return "unrecorded";
+  if (recorded === null) return "restore";
   const isRewritten = rows !== recorded[0];
   const isKnown = server !== "" && recorded[1] !== "";
   const isOtherServer = isKnown && server !== recorded[1];

@@ -141,12 +141,6 @@ export class PostgresLogStore implements LogStore {
         const record = decide(tail);
         if (record !== undefined) await query(this.#log.append, [...columnsOf(record), tail.end.term]);
       }
-      if (!row.has_column) {
-        const { addColumn } = this.#origin;
-        await query(addColumn).catch((error) => {
-          throw error.isPermanent ? permanent(`${error.message}, or run as the owner: ${addColumn}`) : error;
-        });
-      }
       await query(this.#origin.record);
     });
   }

@@ -1,7 +1,7 @@
 /** All SQL of the store. DESIGN.md explains the locks. Schema names need no escaping: see `PostgresUrl.schema`. */
 
 /** The version of the tables' layout. */
-export const format = 1;
+export const format = 2;
 /** Each table, and the columns of its primary key in alphabetical order. */
 export const primaryKeys = {
   cluster: "id",
@@ -190,11 +190,10 @@ export function originStatements(schema: string) {
   return {
     lockLog: `LOCK "${schema}".log IN EXCLUSIVE MODE`,
     describe: `${identifyServer};
-      SELECT to_jsonb(c) -> 'origin' AS recorded, to_jsonb(c) ? 'origin' AS has_column, ${origin("xmin")} AS current,
+      SELECT origin AS recorded, ${origin("xmin")} AS current,
         end_index, end_term, extract(epoch FROM clock_timestamp()) * 1000 AS now_ms
-      FROM ${cluster} c, (SELECT last_index AS end_index, term AS end_term FROM "${schema}".log
+      FROM ${cluster}, (SELECT last_index AS end_index, term AS end_term FROM "${schema}".log
         ORDER BY first_index DESC LIMIT 1) tail`,
-    addColumn: `ALTER TABLE ${cluster} ADD origin text[]`,
     record: `${identifyServer}; UPDATE ${cluster} SET origin = ${origin("txid_current() % 4294967296")}`,
   };
 }

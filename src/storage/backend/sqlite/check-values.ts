@@ -39,7 +39,7 @@ export class ValueFileCheck {
    * @throws BackendCorruptError if a row of the free list is corrupt.
    */
   allocationProblems(db: SqliteDatabase): string[] {
-    const totals = readBlockTotals(db, this.#file) ?? { end: 0, free: 0 };
+    const totals = readBlockTotals(db, this.#file);
     const path = valueFileOf(this.#file);
     const problems: string[] = [];
     let free = 0;

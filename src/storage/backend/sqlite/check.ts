@@ -229,7 +229,7 @@ class StoreCheck {
       this.#report("cur: a key points to a superseded version");
     }
     if (this.#problems.length > this.#corruptValues) return;
-    for (const problem of sealProblems(this.#db, this.#file, state)) this.#report(problem);
+    for (const problem of sealProblems(this.#db, state)) this.#report(problem);
   }
 
   #corruptMetadata(problem: string): void {

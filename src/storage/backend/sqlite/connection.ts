@@ -11,7 +11,8 @@ import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.t
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";
-import { applicationId, schema, schemaVersion, schemaVersionWithValueFile } from "./schema.ts";
+import { insertBlockTotals } from "./free-blocks.ts";
+import { applicationId, schema, schemaVersion } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
 
 export interface ConnectionOptions {
@@ -186,6 +187,7 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("BEGIN IMMEDIATE");
   for (const statement of schema) db.exec(statement);
   insertState(db, emptyState);
+  insertBlockTotals(db);
   db.exec(`PRAGMA application_id = ${applicationId}`);
   db.exec(`PRAGMA user_version = ${schemaVersion}`);
   db.exec("COMMIT");
@@ -198,10 +200,10 @@ export function verify(db: SqliteDatabase, file: string): void {
   if (id !== applicationId) {
     throw new BackendCorruptError(file, "application_id", `the file belongs to another application (${id})`);
   }
-  if (version !== schemaVersion && version !== schemaVersionWithValueFile) {
+  if (version !== schemaVersion) {
     throw new BackendIoError(
       file,
-      `unsupported database format ${version}; expected format ${schemaVersion} or ${schemaVersionWithValueFile}`,
+      `unsupported database format ${version}; expected format ${schemaVersion}`,
       false,
     );
   }

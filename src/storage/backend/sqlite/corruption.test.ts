@@ -169,7 +169,7 @@ describe("corruption in a closed store", () => {
     await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
     flip(join(newer, fileName), 63, 3);
-    await assert.rejects(openLocally(newer), /format 12; expected format 3 or 4/);
+    await assert.rejects(openLocally(newer), /format 13; expected format 5/);
   });
 });
 

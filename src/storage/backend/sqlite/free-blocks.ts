@@ -9,9 +9,9 @@
 import { noBytes } from "../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { pragmaValue } from "./connection.ts";
+import { metaRowChecksum } from "./checksums.ts";
 import type { MetaWriter } from "./meta-writer.ts";
-import { type MetaRow, schemaVersionWithValueFile } from "./schema.ts";
+import type { MetaRow } from "./schema.ts";
 import type { Extent } from "./value-file.ts";
 import { verifyMeta } from "./verify-row.ts";
 
@@ -52,21 +52,19 @@ function extentOf(row: MetaRow, file: string): Extent {
   return { start: decode(row.value), end: decode(row.key) };
 }
 
-/**
- * Returns undefined if the database has never had a large value.
- * @throws BackendCorruptError if the row is missing or fails its checksum.
- */
-export function readBlockTotals(db: SqliteDatabase, file: string): BlockTotals | undefined {
+/** Every database has the row, so that its loss is detected. Otherwise blocks that are in use would be allocated again. */
+export function insertBlockTotals(db: SqliteDatabase): void {
+  const value = encode(0, 0);
+  const checksum = metaRowChecksum(blocksBucket, noBytes, value);
+  db.prepare("INSERT INTO meta VALUES (?, ?, ?, ?)").run(blocksBucket, noBytes, value, checksum);
+}
+
+/** @throws BackendCorruptError if the row is missing or fails its checksum. */
+export function readBlockTotals(db: SqliteDatabase, file: string): BlockTotals {
   const row = db.prepare<MetaRow>(selectSql).get(blocksBucket, noBytes, 1);
   if (row) verifyMeta(row, blocksBucket, file);
-  const hasValueFile = Number(pragmaValue(db, "user_version")) === schemaVersionWithValueFile;
-  if (hasValueFile && row?.key.length === 0) return { end: decode(row.value), free: decode(row.value, 1) };
-  if (!hasValueFile && !row) return undefined;
-  throw new BackendCorruptError(
-    file,
-    `bucket ${blocksBucket}`,
-    "the size of the value file is missing or contradicts the format version",
-  );
+  if (row?.key.length === 0) return { end: decode(row.value), free: decode(row.value, 1) };
+  throw new BackendCorruptError(file, `bucket ${blocksBucket}`, "the size of the value file is missing");
 }
 
 /** Returns the entire free list. */
@@ -87,17 +85,15 @@ export function joinExtents(extents: readonly Extent[]): Extent[] {
 
 /** Changes the free list inside the caller's transaction. */
 export class FreeBlocks {
-  readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #meta: MetaWriter;
   readonly #select: SqliteStatement<MetaRow>;
-  #committed: BlockTotals | undefined;
-  #pending: BlockTotals | undefined;
+  #committed: BlockTotals;
+  #pending: BlockTotals;
   /** The block after the last one that was reused. */
   #position = 0;
 
   constructor(db: SqliteDatabase, file: string, meta: MetaWriter) {
-    this.#db = db;
     this.#file = file;
     this.#meta = meta;
     this.#select = db.prepare(selectSql);
@@ -106,7 +102,7 @@ export class FreeBlocks {
   }
 
   get totals(): BlockTotals {
-    return this.#pending ?? { end: 0, free: 0 };
+    return this.#pending;
   }
 
   /**
@@ -192,8 +188,6 @@ export class FreeBlocks {
   }
 
   #setTotals(totals: BlockTotals): void {
-    // The format changes in the transaction that writes the first reference.
-    if (this.#pending === undefined) this.#db.exec(`PRAGMA user_version = ${schemaVersionWithValueFile}`);
     this.#meta.set(blocksBucket, noBytes, encode(totals.end, totals.free));
     this.#pending = totals;
   }

@@ -21,10 +21,9 @@
 
 /** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
-/** PRAGMA user_version of a new file. An unknown format is rejected. */
-export const schemaVersion = 3;
-/** The version from the first large value on. The tables are the same, but `log` may hold references. */
-export const schemaVersionWithValueFile = 4;
+/** PRAGMA user_version. Any other format is rejected. */
+export const schemaVersion = 5;
+export const isEarlierFormat = (version: number): boolean => version > 0 && version < schemaVersion;
 export const fileName = "store.db";
 
 /** A version whose `chain` is a positive multiple of this has a row in `milestone`. */

@@ -52,8 +52,7 @@ export class SealWriter {
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
-    // Older etclite releases write the database without updating the seal.
-    const { metaSum, removedRows } = seal?.state === stateChecksum(state) ? seal : countTotals(db, state);
+    const { metaSum, removedRows } = seal ?? countTotals(db, state);
     this.#committed = { metaSum, removedRows };
     this.#pending = { ...this.#committed };
   }
@@ -99,9 +98,8 @@ export function isCopy(db: SqliteDatabase, file: string, walBytes: number | unde
   const seal = readSeal(db);
   const hasFrames = (walBytes ?? 0) > 0;
   if (seal?.isClosed && !hasFrames) return false;
-  // There is no -wal file although the seal is not marked closed, so this is a copy. A database without a
-  // seal is from an older etclite release.
-  if (walBytes === undefined) return seal !== undefined;
+  // There is no -wal file although the seal is not marked closed, so this is a copy.
+  if (walBytes === undefined) return true;
   const { fileId, mtimeNs } = identify(file);
   if (seal?.fileId !== fileId) return true;
   // A different modification time means that the file was overwritten in place. If the -wal file has no
@@ -119,13 +117,10 @@ export function isOtherFile(db: SqliteDatabase, file: string): boolean {
 }
 
 /** Compares the seal with the tables. Scans `log` and `meta`. */
-export function sealProblems(db: SqliteDatabase, file: string, state: State): string[] {
+export function sealProblems(db: SqliteDatabase, state: State): string[] {
   const seal = readSeal(db);
   if (seal === undefined) return [];
-  if (seal.state !== stateChecksum(state)) {
-    // If this is the original file, an older etclite release wrote to it after a downgrade.
-    return seal.fileId === identify(file).fileId ? [] : ["state and meta are from different transactions"];
-  }
+  if (seal.state !== stateChecksum(state)) return ["state and meta are from different transactions"];
   const { metaSum, removedRows } = countTotals(db, state);
   const problems: string[] = [];
   if (metaSum !== seal.metaSum) problems.push("meta: the rows do not match the last transaction");

@@ -24,7 +24,7 @@ import { MemoryBackend } from "../memory/memory-backend.ts";
 import { bytesOf, HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { checkStore } from "./check.ts";
-import { openReader, pragmaValue } from "./connection.ts";
+import { openReader } from "./connection.ts";
 import { Salvage } from "./salvage.ts";
 import { openSqliteBackend } from "./sqlite-backend.ts";
 import { parseReference, ReadEpoch } from "./value-file.ts";
@@ -100,16 +100,15 @@ it("returns the size and digest of a large value without reading it", async () =
   await store.close();
 });
 
-it("changes the format version with the first large value", async () => {
-  const store = await openLocally(newDir());
-  const db = openReader(await sqliteDriver(), store.file, 1e6);
-  const history = new HistoryBuilder();
-  await store.write(history.put("a", largeValue("a", 2047)).memtable());
-  assert.equal(pragmaValue(db, "user_version"), 3);
-  await store.write(history.put("a", largeValue("a", 2048)).memtable());
-  assert.equal(pragmaValue(db, "user_version"), 4);
-  db.close();
+it("rejects a database that has lost the size of its value file", async () => {
+  const dir = newDir();
+  const store = await openLocally(dir);
+  await store.write(new HistoryBuilder().put("a", largeValue("a")).memtable());
   await store.close();
+  const db = (await sqliteDriver()).open(store.file, { readOnly: false });
+  db.exec("DELETE FROM meta WHERE bucket = 'sqlite-blocks'");
+  db.close();
+  await assert.rejects(openLocally(dir), /the size of the value file is missing/);
 });
 
 it("overwrites freed blocks only after a sync and after the running read", { timeout }, async () => {

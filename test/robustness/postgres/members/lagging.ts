@@ -1,7 +1,9 @@
 /** Failovers to an asynchronous standby that lacks acknowledged writes. */
+
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { eventually } from "../../../framework/report.ts";
 import { retried, Watch } from "./client.ts";
@@ -60,7 +62,7 @@ async function diverge(scene: Scene) {
   member.pause();
   await scene.database.failOverToLagging();
   // Otherwise the new member would see the promotion, and raise the revision itself.
-  await scene.database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
+  await scene.database.primary.sql(originStatements("etclite").record);
   const other = await scene.start();
   await other.client.put("new", "1");
   assert.ok((await other.client.status()).raftTerm < seen.raftTerm);

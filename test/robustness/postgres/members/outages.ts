@@ -1,5 +1,7 @@
 /** Outages and failovers of a database with a synchronous standby, which lose nothing, and each way to connect to it. */
+
 import assert from "node:assert/strict";
+import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
 import type { Settings } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { httpPost } from "../../../framework/http.ts";
@@ -78,7 +80,7 @@ const oldPrimary: Check = {
     member.pause();
     await database.promote();
     // Otherwise the new member, which no other member reaches, would assume a restore.
-    await database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
+    await database.primary.sql(originStatements("etclite").record);
     await (await scene.start(undefined, { "shared-log": database.primary.url() })).client.put("key", "new");
     member.resume();
     assert.equal(await retried(() => member.client.get("key")), "new");

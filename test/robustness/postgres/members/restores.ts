@@ -161,8 +161,6 @@ const harmless: Record<string, (scene: Scene, member: ClusterMember) => Promise<
     await scene.database.primary.sql(`LOCK etclite.log; ${copyRows}; ${reloadRows}`);
     await scene.hold("BEGIN; LOCK etclite.log IN SHARE UPDATE EXCLUSIVE MODE");
   },
-  "an upgrade from a version that recorded no origin": ({ database }) =>
-    database.primary.sql("ALTER TABLE etclite.cluster DROP origin"),
   "the revocation of the functions that identify the server": ({ database }) =>
     database.primary.sql("REVOKE ALL ON FUNCTION pg_control_system FROM PUBLIC"),
 };
