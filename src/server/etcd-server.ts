@@ -392,6 +392,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       dropped: (entries) => this.#proposer.rejected(entries),
       proposalsLost: (term) => this.#proposer.failSentBefore(term),
       memberRemoved: (safeToExit) => this.#memberRemoved(safeToExit),
+      learnerMatches: (learner, sinceMs) => this.corruptionChecks.learners.matches(learner, sinceMs),
       failed: (error) => this.#failed(error),
     };
   }

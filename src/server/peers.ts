@@ -50,9 +50,9 @@ export interface PeerQueries {
   /**
    * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
    * with `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it, and with another error if
-   * it is unreachable.
+   * it is unreachable or takes longer than `timeoutMs` (default: one minute).
    */
-  hashKv(member: Member, url: string, revision: number): Promise<PeerHash>;
+  hashKv(member: Member, url: string, revision: number, timeoutMs?: number): Promise<PeerHash>;
   /**
    * Forwards up to `renewalBatchMax` renewals and returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not
    * exist. Rejects if the member is unreachable or not the leader. No further request is sent once `signal` is aborted.

@@ -232,8 +232,12 @@ export class PeerTransport implements Peers {
     return fetchBackupCheckpoint(member, this.local, this.#requestOptions);
   }
 
-  hashKv(_member: Member, url: string, revision: number): Promise<PeerHash> {
-    const { hashTimeoutMs: timeoutMs } = this.limits;
+  hashKv(
+    _member: Member,
+    url: string,
+    revision: number,
+    timeoutMs = this.limits.hashTimeoutMs,
+  ): Promise<PeerHash> {
     return fetchHash(url, revision, this.local.clusterId, { ...this.#requestOptions, timeoutMs });
   }
 

@@ -20,7 +20,7 @@ import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { sha1 } from "../initial-members.ts";
 import type { LeaderCalls } from "../leader-calls.ts";
-import type { Reconfiguration } from "../log.ts";
+import type { LogListener, Reconfiguration } from "../log.ts";
 import type { Departure } from "./departure.ts";
 import type { RaftPeers, RaftSettings } from "./options.ts";
 import type { RaftLoop } from "./raft-loop.ts";
@@ -44,6 +44,7 @@ export interface MemberChangesOptions {
   readonly leaderCalls: LeaderCalls;
   readonly departure: Departure;
   readonly witness: Pick<Witness, "checkRemoval">;
+  readonly listener: Pick<LogListener, "learnerMatches">;
   readonly loop: Pick<RaftLoop, "process">;
 }
 
@@ -140,6 +141,7 @@ export class MemberChanges implements Reconfiguration {
     try {
       this.#checkReady(id);
       this.#checkStrictly("member promote", id, checkPromote);
+      await this.#checkData(id);
       const members = await this.#promote(id);
       metrics.learnersPromoted.inc();
       return members;
@@ -194,6 +196,24 @@ export class MemberChanges implements Reconfiguration {
       "ready-percent-threshold": readyRatio,
     });
     throw errors.learnerNotReady();
+  }
+
+  /** Every rejection is etcd's `learnerNotReady`, on which clients and peers retry. The server log has the reason. */
+  async #checkData(id: MemberId): Promise<void> {
+    const { cluster, peers, listener, logger, node } = this.#options;
+    const learner = cluster.member(id);
+    // Applying the change rejects it with etcd's error.
+    if (!learner?.isLearner) return;
+
+    const connectedSinceMs = peers.activeSinceMs(id);
+    if (connectedSinceMs === undefined) {
+      logger.warn("rejecting promote learner: learner is not connected", { "member-id": formatId(id) });
+      throw errors.learnerNotReady();
+    }
+
+    if (!(await listener.learnerMatches(learner, connectedSinceMs))) throw errors.learnerNotReady();
+    // A former leader's proposal would go to the next leader, which has not checked the learner.
+    if (node.role !== "leader") throw errors.notLeader();
   }
 
   #checkStrictly(

@@ -130,7 +130,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     const witness = new Witness({ ...shared, loop, revision, changes: () => this.reconfiguration });
     this.witness = witness;
     const departure = this.#departure;
-    this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, witness, departure });
+    this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, witness, departure, listener });
     const auto = settings.auto && {
       ...shared,
       auto: settings.auto,

@@ -3,7 +3,7 @@
 import { AlarmType } from "../../codec/gen/services.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
-import type { MemberId } from "../../lib/ids.ts";
+import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import type { AutoSettings } from "../../replication/raft/auto/protocol.ts";
@@ -13,9 +13,11 @@ import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerQueries } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
+import { compareWithPeer } from "./compare-with-peer.ts";
 import type { CorruptionPolicy } from "./corruption-policy.ts";
 import { checkAgainstMajority, heal } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
+import { LearnerCheck } from "./learner-check.ts";
 import { reasonToStay, stepDown } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
@@ -34,8 +36,13 @@ const firstScrubDelayMs = 3_600_000;
 const healIntervalMs = 2_000;
 /** A corrupt member that has to stay polls its peers less and less often, down to this interval. */
 const stayIntervalMaxMs = 60_000;
+/** A learner that has not been promoted this long after its start compares itself with the voters, and again at the interval. */
+const firstLearnerCheckMs = 10_000;
+const learnerCheckIntervalMs = 600_000;
 
 export interface CorruptionChecksOptions {
+  /** The last index of the log at the start; 0 if this member has joined without data. */
+  readonly replayIndex: RaftIndex;
   readonly settings: Timing & {
     readonly corruption?: CorruptionSettings | undefined;
     readonly auto?: Pick<AutoSettings, "replacesCorruptData" | "prepareReplacement"> | undefined;
@@ -56,14 +63,17 @@ export interface CorruptionChecksOptions {
 }
 
 export class CorruptionChecks {
+  readonly learners: LearnerCheck;
   readonly #options: CorruptionChecksOptions;
   readonly #check: CheckDependencies;
   readonly #timers = new Set<Timer>();
+  /** Set if this member is a learner whose data differs from the voters'. */
+  #divergence: Error | undefined;
   #stopped = false;
 
   constructor(options: CorruptionChecksOptions) {
     this.#options = options;
-    const { machine, peers, logger, settings } = options;
+    const { machine, peers, logger, settings, clock } = options;
     const { cluster } = machine;
     const log = logger.at("corruption");
     this.#check = {
@@ -78,6 +88,12 @@ export class CorruptionChecks {
       linearize: () => linearize(options.log),
       raiseAlarm: (id) => this.#raise(id),
     };
+    const comparing = { ...this.#check, peers, clock, revisions: () => machine.storage.store };
+    this.learners = new LearnerCheck({
+      compare: (peer) => compareWithPeer(comparing, peer),
+      clock,
+      logger: log,
+    });
   }
 
   /**
@@ -118,6 +134,7 @@ export class CorruptionChecks {
       this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
     }
     if (auto) this.#scheduleScrub();
+    this.#scheduleLearnerCheck();
     if (!this.#options.settings.isStoreCache) this.#scheduleHealing();
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
@@ -135,6 +152,22 @@ export class CorruptionChecks {
    */
   #scheduleScrub(): void {
     this.#every(scrubIntervalMs, this.#check.hashNow, { isDue: () => true, firstMs: firstScrubDelayMs });
+  }
+
+  /** Only data from before this start is replaced. If a fresh copy differs too, another one would not help. */
+  #scheduleLearnerCheck(): void {
+    const { machine, replayIndex } = this.#options;
+    if (!this.#replacesData || replayIndex === 0) return;
+
+    const { cluster } = machine;
+    const run = async () => {
+      const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+      this.#divergence = await this.learners.findDivergence(voters);
+    };
+    this.#every(learnerCheckIntervalMs, run, {
+      isDue: () => cluster.isLearner,
+      firstMs: firstLearnerCheckMs,
+    });
   }
 
   /** Disarms a replicated alarm once all hashes agree, and stops this member if it is corrupt and the cluster can spare it. */
@@ -159,7 +192,7 @@ export class CorruptionChecks {
       moveLeader: (to: MemberId) => server.maintenance.moveLeader(to),
     };
     const ownCause = () => {
-      if (this.#replacesData) return corruption.lasting;
+      if (this.#replacesData) return corruption.lasting ?? this.#divergence;
       return corruption.blocking?.state === "lasting" ? corruption.blocking.error : undefined;
     };
     const comparesHashes = () => this.#replacesData && machine.alarms.has(AlarmType.CORRUPT);

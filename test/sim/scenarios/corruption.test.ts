@@ -4,10 +4,12 @@ import { describe, it } from "node:test";
 import { errors } from "../../../src/codec/errors/table.ts";
 import { AlarmType } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
+import type { RaftConfig } from "../../../src/raft/config.ts";
+import { RawNode } from "../../../src/raft/raw-node.ts";
 import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";
 import type { CorruptionSettings } from "../../../src/server/corruption/corruption-checks.ts";
 import { bytesOf } from "../clients/workload.ts";
-import { SimCluster } from "../world/sim-cluster.ts";
+import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
@@ -100,5 +102,111 @@ describe("a member with silently corrupted data", () => {
       if (member !== wrong) assert.equal(member.id, ids[i]);
     await client.put(cluster.leader!, "key1", "x");
     for (const member of cluster.members) assert.equal(await client.get(member, "key2"), "value16");
+  });
+});
+
+describe("a learner whose data differs", { timeout: 120_000 }, () => {
+  const noChecks = { checkMs: 0, compactHashCheckMs: 0 };
+
+  async function withLearner(size: number, log?: (line: string) => void) {
+    // A snapshot from the leader would replace the learner's data.
+    const makeNode = (config: RaftConfig, start: ConstructorParameters<typeof RawNode>[1]) =>
+      new RawNode({ ...config, keepEntries: 100 }, start);
+    const cluster = new SimCluster({ seed: 3, size, hooks: { makeNode }, ...(log && { log }) });
+    const client = new ClusterClient(cluster);
+    cluster.startAll();
+    await cluster.until("a leader", () => cluster.leader !== undefined);
+    await cluster.run(6_000);
+    await client.put(cluster.leader!, "key", "value");
+
+    // A follower, if there is one, so that promotions are forwarded.
+    const voter = cluster.members.find((member) => member !== cluster.leader) ?? cluster.leader!;
+    const { member } = await client.call(voter, "memberAdd", { peerURLs: [urlOf("new")], isLearner: true });
+    const names = [...cluster.members.map(({ name }) => name), "new"];
+    const learner = cluster.join("new", new Map(names.map((name) => [name, [urlOf(name)]])));
+    learner.start();
+    await cluster.run(3_000);
+    const promote = () => client.call(voter, "memberPromote", { ID: member!.ID });
+    return { cluster, client, voter, learner, promote };
+  }
+
+  const notReady = { message: errors.learnerNotReady.text };
+
+  it("is not promoted after the only voter was reverted, and the log names the way out", async () => {
+    const lines: string[] = [];
+    const { cluster, client, voter, learner, promote } = await withLearner(1, (line) => lines.push(line));
+    const restartAndWrite = async (value: string, whileDown: () => void) => {
+      voter.crash("kill");
+      whileDown();
+      voter.start();
+      await cluster.until("a leader", () => cluster.leader !== undefined);
+      for (let count = 0; count < 5; count++) await client.put(voter, "key", value);
+      await cluster.run(6_000);
+    };
+    await restartAndWrite("lost", () => voter.keepImage());
+    learner.crash("kill");
+    await restartAndWrite("kept", () => voter.rollBack());
+    learner.start();
+    await cluster.run(3_000);
+    assert.equal(await client.get(learner, "key", true), "lost");
+
+    await assert.rejects(promote(), notReady);
+    assert.ok(lines.some((line) => /its data differs.*etclite ctl member remove/.test(line)));
+    await client.put(voter, "key", "writes continue");
+  });
+
+  it("is not promoted through a follower", async () => {
+    const { learner, promote } = await withLearner(3);
+    flipBit(learner, "key");
+    await assert.rejects(promote(), notReady);
+  });
+
+  it("is distinguished from one that is only unreachable, even after a compaction of all history", async () => {
+    const { cluster, client, voter, learner, promote } = await withLearner(1);
+    await client.wait(voter.server!.maintenance.compact(voter.server!.store.revision));
+    await cluster.run(6_000);
+    learner.crash("kill");
+    await cluster.run(3_000);
+    await assert.rejects(promote(), notReady);
+
+    learner.start();
+    await cluster.run(3_000);
+    await promote();
+  });
+
+  /** Returns a learner that tries to promote itself, and whose data has been changed before it could. */
+  async function withAutoLearner(restarts: boolean) {
+    const { cluster, client } = await started(noChecks, true);
+    await cluster.run(6_000);
+    const { learners } = cluster.leader!.server!.corruptionChecks;
+    const { matches } = learners;
+    learners.matches = async () => false;
+    const learner = cluster.grow("m4");
+    learner.start();
+    await cluster.run(6_000);
+    if (restarts) {
+      learner.crash("kill");
+      learner.start();
+      await cluster.run(5_000);
+    }
+    flipBit(learner, "key2");
+    learners.matches = matches;
+    return { cluster, client, learner, id: learner.id };
+  }
+
+  it("replaces its data with --initial-cluster-state auto, while writes continue", async () => {
+    const { cluster, client, learner, id } = await withAutoLearner(true);
+    await cluster.run(2_000);
+    await client.put(cluster.leader!, "key1", "x");
+    await cluster.run(60_000);
+    assert.notEqual(learner.id, id);
+    assert.equal(await client.get(learner, "key2"), "value16");
+  });
+
+  it("does not download one copy after another", async () => {
+    const { cluster, client, learner, id } = await withAutoLearner(false);
+    await cluster.run(60_000);
+    assert.equal(learner.id, id);
+    await assert.rejects(client.get(learner, "key2"), { message: errors.notSupportedForLearner.text });
   });
 });
