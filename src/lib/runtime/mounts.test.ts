@@ -36,15 +36,37 @@ function createHost() {
 }
 
 describe("findMissingDisk", { skip: process.platform === "win32" && "needs POSIX paths" }, () => {
-  it("finds a disk in fstab until it is mounted, even if its mount point has files", async () => {
+  it("finds a disk in fstab until it is mounted", async () => {
     const { point, dataDir, tables, mount, declare, missingAt } = createHost();
     declare();
-    mkdirSync(join(dataDir, "old"), { recursive: true });
     assert.match(String(await findMissingDisk([dataDir], tables)), /mount it.*remove .*my disk from .*fstab/);
     assert.equal(await missingAt(`${point} 2`), undefined);
 
     mount("8:2 /");
     assert.equal(await missingAt(), undefined);
+  });
+
+  it("takes files below a declared mount point for the data, unless that disk has been in use", async () => {
+    const { point, dataDir, tables, mount, declare, missingAt } = createHost();
+    declare();
+    mkdirSync(join(dataDir, "member"), { recursive: true });
+    assert.equal(await missingAt(), undefined);
+
+    mount("8:2 /");
+    await recordMounts([dataDir], tables);
+    mount();
+    assert.equal(await missingAt(), point);
+  });
+
+  it("accepts a volume below the declared mount point, and a nested Btrfs subvolume", async () => {
+    const { point, dataDir, tables, declare, missingAt } = createHost();
+    declare();
+    const volume = `8:2 / ${escaped(dataDir)} rw - ext4 disk rw`;
+    const subvolume = `8:1 ${escaped(point)} ${escaped(point)} rw - btrfs disk rw,subvol=${escaped(point)}`;
+    for (const line of [volume, subvolume]) {
+      writeFileSync(tables.mountinfo, `1 1 8:1 / / rw - btrfs disk rw,subvol=/\n2 1 ${line}\n`);
+      assert.equal(await missingAt(), undefined, line);
+    }
   });
 
   it("finds a disk in a mount unit", async () => {
@@ -80,7 +102,7 @@ describe("findMissingDisk", { skip: process.platform === "win32" && "needs POSIX
     const { point, tables, declare, missingAt } = createHost();
     writeFileSync(
       tables.fstab,
-      `#disk ${escaped(point)} ext4\n${escaped(point)} ${escaped(point)} none bind\n`,
+      `#disk ${escaped(point)} ext4\n${escaped(point)}/ ${escaped(point)} none bind\n`,
     );
     assert.equal(await missingAt(), undefined);
 

@@ -53,6 +53,8 @@ interface Mount {
   /** The directory of the file system that appears at `point`. */
   readonly root: string;
   readonly point: string;
+  /** Btrfs can mount a subvolume at the place where it appears anyway. */
+  readonly isSubvolume: boolean;
 }
 
 /** Whether `path` is `dir` or below it. Both must be absolute and normalized. */
@@ -77,11 +79,17 @@ export async function findMissingDisk(
   const paths = await Promise.all(dirs.map(async (dir) => [resolve(dir), await resolveLinks(dir)]));
   for (const expected of [...declared, ...recorded]) {
     const dir = paths.find((aliases) => aliases.some((path) => isWithin(path, expected.point)))?.[0];
-    if (dir === undefined || hasDisk(await resolveLinks(expected.point), mounts)) continue;
+    if (dir === undefined) continue;
 
-    // No administrator has declared such a disk, so files at the path show that they were moved, perhaps by an update of all hosts.
-    const wasMoved = recorded.includes(expected) && (await listOrEmpty(dir)).length > 0;
-    if (!wasMoved) return new MissingDiskError(dir, expected);
+    const point = await resolveLinks(expected.point);
+    const pointsOnPath = await mountPointsOf(dir, tables);
+    const hasInnerDisk = pointsOnPath.some((inner) => isWithin(inner, point));
+    if (hasInnerDisk || hasDisk(point, mounts)) continue;
+
+    // Files at the path are the live data, unless the disk that would cover them is still declared and has been in use.
+    const isListed = (list: ExpectedMount[]) => list.some((other) => other.point === expected.point);
+    const isCertain = isListed(declared) && isListed(recorded);
+    if (isCertain || (await listOrEmpty(dir)).length === 0) return new MissingDiskError(dir, expected);
   }
   return undefined;
 }
@@ -130,13 +138,15 @@ function hasDisk(point: string, mounts: readonly Mount[]): boolean {
   const above = mounts.filter((mount) => mount.point !== point && isWithin(point, mount.point));
   const isBoundToItself = ({ device, root }: Mount) =>
     above.some((outer) => outer.device === device && join(outer.root, relative(outer.point, point)) === root);
-  return mounts.some((mount) => mount.point === point && !isBoundToItself(mount));
+  return mounts.some((mount) => mount.point === point && (mount.isSubvolume || !isBoundToItself(mount)));
 }
 
 async function readMounts({ mountinfo }: MountTables): Promise<Mount[]> {
   return (await readLines(mountinfo)).map((line) => {
-    const [, , device = "", root = "", point = ""] = line.split(" ").map(unescapeMountField);
-    return { device, root, point };
+    const fields = line.split(" ").map(unescapeMountField);
+    const [, , device = "", root = "", point = ""] = fields;
+    const options = fields.at(-1)!.split(",");
+    return { device, root, point, isSubvolume: options.includes(`subvol=${root}`) };
   });
 }
 
@@ -145,7 +155,8 @@ async function readDeclared({ fstab, units }: MountTables): Promise<ExpectedMoun
   const add = (source: string | undefined, point: string | undefined, listedIn: string) => {
     if (source === undefined || !point?.startsWith("/")) return;
     // A directory that is bound to itself has no disk of its own.
-    if (resolve(point) !== "/" && point !== source) declared.push({ point: resolve(point), listedIn });
+    const isOwnSource = source.startsWith("/") && resolve(source) === resolve(point);
+    if (resolve(point) !== "/" && !isOwnSource) declared.push({ point: resolve(point), listedIn });
   };
 
   for (const line of await readLines(fstab)) {
