@@ -76,7 +76,7 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
       "the history of a key shows its deletion": /^ +4 .* deleted$/m,
       "the preceding revision is restored":
-        /, revision 5 [\s\S]*^First change not restored, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
+        /, revision 3 [\s\S]*^First change not restored, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
       "the backup files are intact": /^All \d+ files are intact\.$/m,
       "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
       "the restored data directory is intact": /^no problems found$/m,
