@@ -88,6 +88,17 @@ describe("compareWithBackup", () => {
     );
   });
 
+  it("compares data that has passed a break with the new history, whatever its checkpoint says", async () => {
+    const { backup, last } = withHistory();
+    const epoch = { id: "second", replaces: [link(last, 30)] };
+    backup.timeline({ ...ours, epoch }, "snapshot 1000000040");
+
+    const checkpoint = { written: link(last, 30) };
+    assert.equal(await verdict(backup, 30, { checkpoint }), "replaced");
+    assert.equal(await verdict(backup, 1_000_000_039, { checkpoint }), "needs 1000000040");
+    assert.equal(await verdict(backup, 1_000_000_040, { checkpoint }), "current");
+  });
+
   it("notices a replacement, unless that is empty or the replaced history has grown", async () => {
     for (const [index, files, expected] of [
       [30, ["snapshot 1000"], ["replaced", "replaced"]],

@@ -1,6 +1,7 @@
 /** Compares a member's data with the histories in its backup. Pure, and needs only the end of each history. */
 
 import type { RaftIndex } from "../lib/ids.ts";
+import { isFarAbove } from "../replication/raft/break-history.ts";
 import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { epochOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
@@ -99,8 +100,18 @@ function findProof(
     return history && { history, relation, requiredIndex: 0 };
   }
 
+  const continuing = (candidates: readonly History[]): Proof | undefined => {
+    const history = candidates.find((one) => one.endIndex > index || revisionOf(one) > revision);
+    return history && { history, relation: "continues this data", requiredIndex: history.endIndex };
+  };
+
   if (!own.some(isCurrent)) {
     const history = related.findLast((other) => own.some((one) => isReplacedBy(one, epochOf(other))));
+
+    // A follower's checkpoint can be older than a break that its data has passed.
+    const hasPassedBreak = own.every((one) => isFarAbove(revision, revisionOf(one)));
+    if (history && hasPassedBreak) return continuing([history]);
+
     const relation = "has replaced the history of this data";
     return history && { history, relation, requiredIndex: Number.MAX_SAFE_INTEGER };
   }
@@ -110,8 +121,7 @@ function findProof(
   const fork = forks.find((one) => revisionOf(one) >= forcedRevision);
   if (fork) return { history: fork, relation: "is another history of this cluster", requiredIndex: 0 };
 
-  const history = own.filter(isCurrent).find((one) => one.endIndex > index || revisionOf(one) > revision);
-  return history && { history, relation: "continues this data", requiredIndex: history.endIndex };
+  return continuing(own.filter(isCurrent));
 }
 
 const inEpoch = (histories: readonly History[], id: string | undefined): History[] =>

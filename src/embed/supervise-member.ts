@@ -116,7 +116,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
     const message = "waiting for a peer or an operator, because the backup has writes that this member lacks";
     const fields = { target: this.#config.backupTo, error: reason, "data-dir": dirsOf(this.#config).dataDir };
-    this.logger.at("backup").error(message, { ...fields, ...waysOutOfStaleCluster(this.#config) });
+    const waysOut = waysOutOfStaleCluster(this.#config, member.server.cluster.members());
+    this.logger.at("backup").error(message, { ...fields, ...waysOut });
     this.logger.status?.waiting(`${message}; the log has the details`);
   }
 

@@ -4,6 +4,7 @@
 
 import { EntryType } from "../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
+import { sameBytes } from "../lib/bytes.ts";
 import { noMember, type Term } from "../lib/ids.ts";
 import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
@@ -19,6 +20,9 @@ export const transferContext = Uint8Array.from([..."CampaignTransfer"], (letter)
  * that a candidate that does not know the context ignores it.
  */
 export const conditionalContext = Uint8Array.of(0x43);
+
+/** The context of a vote request from a member that has had a leader since it started. etcd ignores it. See `Raft.requiredIndex`. */
+export const runningContext = Uint8Array.of(0x52);
 
 export type CampaignKind = "preElection" | "election" | "transfer";
 
@@ -103,6 +107,7 @@ function campaign(raft: Raft, kind: CampaignKind): void {
       term,
       index: log.last,
       logTerm: log.lastTerm,
+      ...(raft.hasHadLeader ? { context: runningContext } : {}),
       ...(kind === "transfer" ? { context: transferContext } : {}),
     });
   }
@@ -157,9 +162,14 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     raft.vote === message.from ||
     (raft.vote === noMember && raft.leader === noMember) ||
     (pre && message.term > raft.term);
+
+  // A member that has kept running was not reverted. If it lacks the required entries, they belong to a copy of the cluster.
+  const isRunning = sameBytes(message.context, runningContext);
+  if (isRunning && message.index < raft.requiredIndex) raft.requiredIndex = 0;
+  const hasRequiredEntries = message.index >= raft.requiredIndex;
+
   // Learners also vote. A learner may not know yet that it was promoted, and its vote may be needed to elect
   // the only leader that can inform it.
-  const hasRequiredEntries = message.index >= raft.requiredIndex;
   const granted = canVote && hasRequiredEntries && raft.log.isUpToDate(message.logTerm, message.index);
   if (granted && !pre) {
     raft.electionElapsed = 0;

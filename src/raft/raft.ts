@@ -90,6 +90,8 @@ export class Raft {
   isStopping = false;
   /** The entries up to here are known to be committed, although no disk may have them. A shorter log gets no vote, and does not campaign. */
   requiredIndex = 0;
+  /** Whether this member has led or followed since it started. */
+  hasHadLeader = false;
   /** When this member was last solo, and how many solo terms have closely followed the one before. */
   lastSoloTick = Number.NEGATIVE_INFINITY;
   relapses = 0;

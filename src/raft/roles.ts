@@ -42,6 +42,7 @@ export function becomeLeader(raft: Raft): void {
   raft.reset(raft.term);
   raft.role = "leader";
   raft.leader = raft.id;
+  raft.hasHadLeader = true;
   // Assume that the log contains an uncommitted configuration change, which could be at any index.
   raft.pendingConfIndex = log.last;
   const self = tracker.progress.get(raft.id);

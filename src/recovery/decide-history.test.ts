@@ -164,6 +164,14 @@ describe("decide, for a member of a cluster", () => {
     assert.deepEqual(requiring(11), { action: "require", index: 11 });
   });
 
+  it("lets the peer of a solo leader campaign if it lacks entries, but no revision", () => {
+    const stepOf = (hasWitness: boolean, revision: number) =>
+      decide(factsOf(starting({ data: { ...clusterVoter, hasWitness, revision } }), { backup: ahead }));
+    assert.deepEqual(stepOf(true, 200), free);
+    assert.deepEqual(stepOf(true, 199), { action: "require", index: 20 });
+    assert.deepEqual(stepOf(false, 200), { action: "require", index: 20 });
+  });
+
   it("does nothing about elections once it is free, or without loaded data", () => {
     for (const member of [starting({ requiredIndex: 0 }), starting({ data: undefined })]) {
       assert.deepEqual(decide(factsOf(member, { backup: ahead })), { action: "watch" });

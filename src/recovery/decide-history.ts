@@ -111,7 +111,7 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
   if (!member.isReady && backup.state === "unasked") return askBackup(history, data);
   const staleness = member.isReady ? undefined : stalenessOf(facts, data);
 
-  if (staleness === undefined || data.index >= staleness.requiredIndex) {
+  if (staleness === undefined || mayLead(data, staleness)) {
     if (history.kind !== "behind") return { action: "require", index: 0 };
     return history.epoch
       ? recordUncompared(history, data)
@@ -125,6 +125,12 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
   if (!needsOperator) return { action: "watch", forMs: leaderPollMs };
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };
   return { action: "watch", forMs: leaderPollMs, stale: staleness.reason };
+}
+
+function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness): boolean {
+  // If the last entries of a solo leader are empty, its peer gets them from the witness, but only as a candidate.
+  const mayLackOnlyEmptyEntries = data.hasWitness && data.revision >= backupRevision;
+  return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
 
 /** Decides what a leader that is not in sync does before its first upload. It has served since its start, and now has `revision`. */

@@ -2,6 +2,7 @@
 import { resolve } from "node:path";
 import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
+import type { Member } from "../state/membership/member.ts";
 
 /** Log fields, each of which describes one way out. */
 export type WaysOut = Readonly<Record<string, string>>;
@@ -25,13 +26,15 @@ export function waysOutOfStale(config: Config): WaysOut {
   };
 }
 
-export function waysOutOfStaleCluster(config: Config): WaysOut {
-  const cluster = config.initialCluster || "NAME=PEER-URL,...";
+/** `--initial-cluster` differs between the members of a cluster that has grown, so the restore takes the current `members`. */
+export function waysOutOfStaleCluster(config: Config, members: readonly Member[]): WaysOut {
+  const started = members.filter(({ name }) => name !== "");
+  const cluster = started.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join();
   const others =
     config.initialClusterState === "auto" ? "the others then rejoin it" : "then add the others again";
   return {
     "if-a-member-is-down": "start it, because it may have those writes",
-    "to-keep-this-data": `stop one member, run \`${keepCommand(config)} --force-new-cluster\` for it, and start it; ${others}`,
+    "to-keep-this-data": `stop the member with the highest Raft term and index, run \`${keepCommand(config)} --force-new-cluster\` for it, and start it; ${others}`,
     "to-take-the-backup": `stop all members, run \`${restoreCommand(config, cluster)} --replace\` for each, and start them`,
   };
 }

@@ -113,6 +113,7 @@ async function describeOpen(
     appliedRevision: position.revision,
     isForced,
     isSoleVoter: isSoleVoter || isForced,
+    hasWitness: false,
     clusterId: decodeLogMetadata(metadata).clusterId,
     memberNames: [],
   };

@@ -52,6 +52,7 @@ export function stepFollower(raft: Raft, message: Message): void {
 export function recordLeaderContact(raft: Raft, message: Message): void {
   raft.electionElapsed = 0;
   raft.leader = message.from;
+  raft.hasHadLeader = true;
 }
 
 /**

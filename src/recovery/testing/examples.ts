@@ -22,6 +22,7 @@ export const soleVoter: VoterData = {
   memberNames: ["a"],
   isForced: false,
   isSoleVoter: true,
+  hasWitness: false,
 };
 export const clusterVoter: VoterData = { ...soleVoter, isSoleVoter: false };
 

@@ -100,6 +100,7 @@ export interface VoterData {
   readonly isForced: boolean;
   /** Whether no peer can supply writes that the data lacks. A forced start removes all peers. */
   readonly isSoleVoter: boolean;
+  readonly hasWitness: boolean;
 }
 
 export interface BackupCheck extends BreakOptions {
@@ -213,6 +214,7 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
     memberNames,
     isForced,
     isSoleVoter: isForced || voters.size === 1,
+    hasWitness: cluster.witnessId !== undefined,
   };
   return (await options.checkBackup?.(data)) ?? {};
 }

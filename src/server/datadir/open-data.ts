@@ -109,6 +109,11 @@ async function openLocked(
   try {
     // The setting applies only to the data that it first finds.
     if (config.forceNewCluster && step.action === "create") await recordForcedStart(memberDir, "forced");
+    if (isForced && !config.forceNewCluster) {
+      logger.warn("forcing a new cluster, as `etclite utl keep-data` or an interrupted start has requested", {
+        "to-start-without-force-new-cluster": `delete ${join(memberDir, names.forcing)}`,
+      });
+    }
     await writeGuardFileOrWarn(memberDir, logger);
     if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
     await nodeDisk.makeDir(paths.stores);

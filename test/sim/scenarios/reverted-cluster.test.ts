@@ -85,6 +85,29 @@ describe("a cluster whose backup has later writes", { timeout: 120_000 }, () => 
     }
   });
 
+  it("keeps its quorum through a restart if a peer has kept running, and a copy has written to the backup", async () => {
+    for (const seed of seeds) {
+      const { cluster, backup, members } = await stoppedCluster(seed);
+      const pair = members.slice(0, 2);
+      backup.isReachable = false;
+      for (const member of pair) {
+        member.rollBack();
+        member.start();
+      }
+      await cluster.until("a leader", () => cluster.leader !== undefined);
+      await cluster.run(1_000);
+      backup.isReachable = true;
+
+      for (const member of pair) {
+        member.crash("kill");
+        await cluster.until("no leader", () => cluster.leader === undefined);
+        member.start();
+        await cluster.until("another leader", () => cluster.leader !== undefined, 10_000);
+        await cluster.run(1_000);
+      }
+    }
+  });
+
   it("starts within seconds if the target is unreachable", async () => {
     const { cluster, backup } = await stoppedCluster(1);
     backup.isReachable = false;
