@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { chmod, mkdtemp, readdir, rm, stat, symlink, utimes, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { nodeDisk } from "../lib/runtime/disk.ts";
-import { DirectoryTarget } from "./directory-target.ts";
+import { DirectoryTarget, linkOrRename } from "./directory-target.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
 import { readAll } from "./target.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";
@@ -42,6 +42,19 @@ describe("DirectoryTarget", () => {
     await Promise.all([upload, ...listings]);
     assert.equal(first, "still waiting");
   });
+
+  for (const code of ["EPERM", "ENOSYS", "EIO"]) {
+    it(`publishes a file once if a hard link fails with ${code}`, async () => {
+      const dir = dirname(await freshDir());
+      const createLink = () => Promise.reject(Object.assign(new Error(code), { code }));
+      const publish = (from: string, to: string) => linkOrRename(join(dir, from), join(dir, to), createLink);
+      for (const name of ["first", "second"]) await writeFile(join(dir, name), name);
+
+      assert.deepEqual([await publish("first", "file"), await publish("second", "file")], [true, false]);
+      assert.equal(await readFile(join(dir, "file"), "utf8"), "first");
+      await assert.rejects(publish("missing", "other"), { code: "ENOENT" });
+    });
+  }
 
   it("removes abandoned uploads and keeps recent ones", async () => {
     const dir = await freshDir();

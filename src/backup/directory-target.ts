@@ -23,8 +23,6 @@ const unfinishedPrefix = ".unfinished";
 const readBytes = 1024 * 1024;
 /** An incomplete file that has not been written to for this long belongs to a process that was killed. */
 const idleMs = 10 * 60 * 1000;
-/** Returned by file systems without hard links: FAT and some network file systems. */
-const noLinkCodes: readonly unknown[] = ["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "EINVAL", "EMLINK"];
 
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
@@ -273,14 +271,16 @@ async function shareWithGroup(file: Owned, parent: string, mode: number): Promis
   }
 }
 
-/** Returns false if `to` exists. Unlike a rename, a link never replaces a file. */
-async function linkOrRename(from: string, to: string): Promise<boolean> {
+/**
+ * Returns false if `to` exists. Unlike a rename, a link never replaces a file. File systems without hard links agree on no error code:
+ * FAT returns EPERM, and `rclone mount` ENOSYS or EIO. So every failure leads to the rename, which fails too if the fault is real.
+ */
+export async function linkOrRename(from: string, to: string, createLink = link): Promise<boolean> {
   try {
-    await link(from, to);
+    await createLink(from, to);
     return true;
   } catch (error) {
     if (codeOf(error) === "EEXIST") return false;
-    if (!noLinkCodes.includes(codeOf(error))) throw error;
   }
   if (await unlessMissing(lstat(to))) return false;
   await nodeDisk.rename(from, to);
