@@ -3,6 +3,7 @@ import { lstatSync } from "node:fs";
 import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../lib/runtime/disk.ts";
+import { existingDir } from "../lib/runtime/exists.ts";
 import { requireDisks } from "../lib/runtime/mounts.ts";
 import { NewFile } from "../lib/runtime/new-file.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
@@ -24,6 +25,8 @@ const readBytes = 1024 * 1024;
 /** An incomplete file that has not been written to for this long belongs to a process that was killed. */
 const idleMs = 10 * 60 * 1000;
 
+const misconfiguredCodes: readonly unknown[] = ["EACCES", "EPERM", "EROFS", "ENOTDIR", "ELOOP"];
+
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
 let lastCall: Promise<unknown> = Promise.resolve();
@@ -32,7 +35,7 @@ let lastCall: Promise<unknown> = Promise.resolve();
  * Runs one call at a time in the whole process. On a hung network file system each call occupies a thread of the pool, which has
  * two on a small host, and the WAL needs the other.
  */
-function enqueue<T>(call: () => Promise<T>): Promise<T> {
+export function enqueue<T>(call: () => Promise<T>): Promise<T> {
   const result = lastCall.then(call);
   lastCall = result.catch(() => {});
   return result;
@@ -214,8 +217,26 @@ export class DirectoryTarget implements BackupTarget {
 
   #fail(action: string, error: Error): never {
     const message = `${this.location}: could not ${action}: ${withoutPins(error.message)}`;
-    throw new BackupTargetError(message, { cause: error, isMissing: codeOf(error) === "ENOENT" });
+    throw targetError(message, error);
   }
+}
+
+function targetError(message: string, cause: unknown): BackupTargetError {
+  const isMissing = codeOf(cause) === "ENOENT";
+  return new BackupTargetError(message, {
+    cause,
+    isMissing,
+    isMisconfigured: misconfiguredCodes.includes(codeOf(cause)),
+  });
+}
+
+/** Writes nothing. @throws BackupTargetError if this process may not create files in `dir`, or may not create `dir`. */
+export function requireWritable(dir: string): Promise<void> {
+  return enqueue(async () => access(await existingDir(dir), constants.W_OK | constants.X_OK)).catch(
+    (error: Error) => {
+      throw targetError(`the directory is not writable: ${error.message}`, error);
+    },
+  );
 }
 
 /** Resolves to undefined instead of rejecting with ENOENT. */

@@ -20,12 +20,29 @@ const idOf = (recipient: string): string => createHash("sha256").update(recipien
 
 /** @throws Error if the file is unreadable, has no identity, or has a line that is neither an identity nor a comment. */
 export async function readKeys(path: string): Promise<BackupKeys> {
-  const age = await import("age-encryption");
-  const text = await readFile(path, "utf8").catch((error: unknown) => {
+  return parseKeys(await readKeyFile(path), path);
+}
+
+/** Returns a function that reads the IDs in a key file, and fails as `readKeys` does. It derives them only when the file has changed. */
+export function keyIdReader(path: string): () => Promise<readonly string[]> {
+  let last: { readonly text: string; readonly ids: readonly string[] } | undefined;
+  return async () => {
+    const text = await readKeyFile(path);
+    if (text !== last?.text) last = { text, ids: (await parseKeys(text, path)).ids };
+    return last.ids;
+  };
+}
+
+function readKeyFile(path: string): Promise<string> {
+  return readFile(path, "utf8").catch((error: unknown) => {
     const advice =
       "Copy the cluster's key file there; for a new backup, create one with `etclite utl keygen`";
     throw new Error(`cannot read the backup key file: ${messageOf(error)}. ${advice}`);
   });
+}
+
+async function parseKeys(text: string, path: string): Promise<BackupKeys> {
+  const age = await import("age-encryption");
   const expected = "expected AGE-SECRET-KEY-..., as written by `etclite utl keygen`";
   const keys = { ids: [] as string[], encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
   for (const [at, line] of text.split("\n").entries()) {

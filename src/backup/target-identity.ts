@@ -37,18 +37,33 @@ export async function confirmIdentity(
   const expected = (known?.directory === directory && known.id) || undefined;
   if (expected !== undefined) {
     if (await target.has(markerPrefix + expected)) return { directory, id: expected };
-    if (!(await hasKnownTimeline(target, checkpoint))) {
-      throw new BackupTargetError(
-        `${directory} is not the directory that holds this cluster's backup: mount its file system. If it was erased or ` +
-          `replaced on purpose, create it and run \`touch '${join(directory, markerPrefix + expected)}'\``,
-      );
-    }
+    if (!(await hasKnownTimeline(target, checkpoint))) throw otherDirectoryError(directory, expected);
   }
   const found = await readId(target);
   const id = found ?? expected ?? newId();
   if (found === undefined) await createText(target, markerPrefix + id, "This is an etclite backup target.\n");
   return { directory, id };
 }
+
+/** Writes nothing. @throws BackupTargetError if `confirmIdentity` would reject the directory. */
+export async function requireIdentity(
+  target: BackupTarget,
+  directory: string,
+  checkpoint: Checkpoint,
+): Promise<void> {
+  const known = checkpoint.target;
+  if (known?.directory !== directory) return;
+
+  const isSame = (await target.has(markerPrefix + known.id)) || (await hasKnownTimeline(target, checkpoint));
+  if (!isSame) throw otherDirectoryError(directory, known.id);
+}
+
+const otherDirectoryError = (directory: string, id: string): BackupTargetError =>
+  new BackupTargetError(
+    `${directory} is not the directory that holds this cluster's backup: mount its file system. If it was erased or ` +
+      `replaced on purpose, create it and run \`touch '${join(directory, markerPrefix + id)}'\``,
+    { isMisconfigured: true },
+  );
 
 async function hasKnownTimeline(target: BackupTarget, checkpoint: Checkpoint): Promise<boolean> {
   for (const { timeline } of checkpoint.written ? [checkpoint.written] : (checkpoint.epoch?.replaces ?? []))

@@ -59,15 +59,18 @@ export class BackupTargetError extends Error {
   readonly isMissing: boolean;
   /** The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not help. */
   readonly isArchived: boolean;
+  /** The target has responded, and denies access or is not the expected one. Unlike an outage, this lasts until an operator acts. */
+  readonly isMisconfigured: boolean;
 
   constructor(
     message: string,
-    options: { readonly cause?: unknown; readonly isMissing?: boolean; readonly isArchived?: boolean } = {},
+    options: Partial<Pick<BackupTargetError, "cause" | "isMissing" | "isArchived" | "isMisconfigured">> = {},
   ) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "BackupTargetError";
     this.isMissing = options.isMissing ?? false;
     this.isArchived = options.isArchived ?? false;
+    this.isMisconfigured = options.isMisconfigured ?? false;
   }
 }
 

@@ -4,8 +4,10 @@ import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
 import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
+import { enqueue, requireWritable } from "../backup/directory-target.ts";
 import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
+import { keyIdReader } from "../backup/keys.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { directoryOf } from "../backup/target-identity.ts";
@@ -124,6 +126,7 @@ async function startWriter(
   }
   const { id, localId } = server.cluster;
   const [clusterId, memberId] = [formatId(id), formatId(localId)];
+  const readKeyIds = keyIdReader(config.backupKeyFile);
   const writer = await BackupWriter.start({
     settings: {
       delayMs: config.backupDelayMs,
@@ -135,6 +138,8 @@ async function startWriter(
     target,
     directory: directoryOf(config.backupTo),
     keyIds: target.keyIds,
+    // The key file may be on a network file system, too.
+    local: { readKeyIds: () => enqueue(readKeyIds), requireWritable },
     server: {
       get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.log.term;

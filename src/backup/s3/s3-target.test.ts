@@ -216,6 +216,18 @@ describe("S3 target", () => {
     }
   });
 
+  it("distinguishes a wrong configuration from other failures", async () => {
+    const target = await fresh();
+    for (const [status, code, isMisconfigured] of [
+      [403, "AccessDenied", true],
+      [404, "NoSuchBucket", true],
+      [400, "BadRequest", false],
+    ] as const) {
+      s3.fault = () => errorResponse(status, code);
+      await assert.rejects(target.directories(), { isMisconfigured });
+    }
+  });
+
   const object = (name: string) => `<Contents><Key>${name}</Key><Size>1</Size></Contents>`;
   const token = (value: string) => `<NextContinuationToken>${value}</NextContinuationToken>`;
   const [more, last] = ["<IsTruncated>true</IsTruncated>", "<IsTruncated>false</IsTruncated>"];

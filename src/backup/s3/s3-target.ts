@@ -199,6 +199,7 @@ export class S3Target implements BackupTarget {
     return new BackupTargetError(`${this.location}: could not ${action}: ${hint}${reason}`, {
       isMissing: code === "NoSuchKey" || code === "NotFound",
       isArchived,
+      isMisconfigured: code === "NoSuchBucket" || statusOf(error) === 401 || statusOf(error) === 403,
     });
   }
 }

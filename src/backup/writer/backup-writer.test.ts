@@ -709,6 +709,32 @@ describe("BackupWriter", () => {
     assert.ok(ageSeconds < 3600, `${ageSeconds} s`);
   });
 
+  it("frees space in a full target although it cannot start a timeline there", async () => {
+    const target = new FaultyTarget();
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 60_000 });
+    for (let minute = 0; minute < 5; minute++) {
+      await member.write(1, 1000);
+      await member.advanceMinute();
+    }
+    await member.advanceMinute();
+    await member.writer.stop();
+
+    const snapshots = () => [...target.files.keys()].filter((name) => name.includes("/snapshot-")).length;
+    assert.ok(snapshots() > 3);
+    member.history = { beforeUpload: () => Promise.reject(new Error("no timeline")), clear: async () => {} };
+    const copy = await TestMember.start(target, { clock: member.clock });
+    Object.assign(copy, { history: member.history, checkpointText: member.checkpointText });
+    await copy.startWriter({ snapshotsMax: 1 });
+    await copy.advance(5000);
+    await copy.writer.stop();
+    assert.ok(snapshots() > 3, "a copy with older data has applied its retention");
+
+    await member.startWriter({ snapshotsMax: 2 });
+    await member.advance(5000);
+    assert.equal(snapshots(), 2);
+  });
+
   it("keeps backing up when deletions are denied", async () => {
     const target = new FaultyTarget();
     target.isAppendOnly = true;

@@ -23,6 +23,7 @@ import { type FoundParent, findParent } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
 import type { BackupProgress } from "./metrics.ts";
 import { PermitKeeper } from "./permit-keeper.ts";
+import { Readiness } from "./readiness.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
 import { FileGoneError } from "./upload.ts";
@@ -45,6 +46,7 @@ export class BackupWriter {
   readonly #failures: Failures;
   readonly #housekeeper: Housekeeper;
   readonly #permit: PermitKeeper;
+  readonly #readiness: Readiness;
   readonly #pollIntervalMs: number;
   #checkpoint: Checkpoint;
   #checkpointWrite: Promise<void> = Promise.resolve();
@@ -68,8 +70,9 @@ export class BackupWriter {
     this.#checkpoint = checkpoint;
     this.#followedAtMs = clock.monotonicMs();
     this.#failures = new Failures(clock, logger, metrics.failures);
-    this.#housekeeper = new Housekeeper(deps);
+    this.#housekeeper = new Housekeeper(deps, () => this.#checkpoint);
     this.#permit = new PermitKeeper(deps);
+    this.#readiness = new Readiness(deps, () => this.#checkpoint);
     this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
   }
 
@@ -115,6 +118,13 @@ export class BackupWriter {
   }
 
   #faults(): Fault[] {
+    const { keyFault, targetFault } = this.#readiness;
+    // The error of a failed upload is more exact than a check of the target.
+    const hasUploadError = this.#deps.server.isLeaderReady && this.#failures.message !== undefined;
+    return [...this.#writerFaults(), keyFault, ...(hasUploadError ? [] : [targetFault])];
+  }
+
+  #writerFaults(): Fault[] {
     const [{ progress }, { clock, server, settings, target }] = [this, this.#deps];
     if (progress === undefined) {
       // While the setting is first rolled out, there is no backup yet.
@@ -191,6 +201,7 @@ export class BackupWriter {
     if (this.#isStopping) return;
     this.#recordApplied();
     this.#pollMonitor();
+    this.#readiness.poll();
     this.#round ??= this.#runRound().finally(() => {
       this.#round = undefined;
     });

@@ -55,6 +55,13 @@ export interface BackupDependencies {
   readonly directory: string;
   /** The keys with which `target` decrypts. It encrypts with the first; empty if it does not encrypt. */
   readonly keyIds: readonly string[];
+  /** Checks of this host's files. They write nothing. */
+  readonly local: {
+    /** The keys that the key file has now. Rejects if a start would. */
+    readKeyIds(): Promise<readonly string[]>;
+    /** Rejects with `BackupTargetError` if the process may not write to `directory`. */
+    requireWritable(directory: string): Promise<void>;
+  };
   readonly server: BackedUpServer;
   readonly log: Pick<ReplicatedLog, "readCommitted" | "retain">;
   readonly points: RecoveryPointsFile;

@@ -1,12 +1,16 @@
-/** Applies retention, and checks that a restore would choose this history. Runs in the background: no upload waits for it. */
+/**
+ * Applies retention to this member's history, and checks that a restore would choose that history. Runs in the background on the leader:
+ * no upload waits for it.
+ */
 import type { Fault } from "../../lib/problems.ts";
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
+import type { Checkpoint } from "../checkpoint.ts";
 import type { History } from "../histories.ts";
-import { isTimelineId } from "../names.ts";
 import { runAhead } from "../read-files.ts";
+import { replacedHistories } from "../replaced-histories.ts";
 import { describeWriter } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
-import { replacedFiles } from "./replaced-histories.ts";
+import { OtherWriters, probeIntervalMs } from "./other-writers.ts";
 import { findRestoreProblem, type RestoreProblem } from "./restore-check.ts";
 import { expiredFiles, type RetentionContext } from "./retention.ts";
 import type { TimelineWriter } from "./timeline-writer.ts";
@@ -18,40 +22,38 @@ const listedFilesPerInterval = 500;
 const unfinishedMs = 24 * 3_600_000;
 /** The pause after a run, as a multiple of that run's duration. It is capped at `intervalMs`. */
 const pauseFactor = 4;
-/** While a restore would fail, the directories are listed this often, so that the alert ends soon after the remedy. */
-const problemProbeMs = 60_000;
-/** A listing may lag, so a run that finds a problem is repeated after this fraction of its budget, which then quadruples. */
+/** A listing may lag, so a run whose result is in doubt is repeated after this fraction of its budget, which then quadruples. */
 const recheckFraction = 1 / 256;
-
-interface Observation {
-  /** The name of the latest snapshot, or the tip and end index of a history without one. */
-  readonly key: string;
-  /** On the monotonic clock. */
-  readonly sinceMs: number;
-  readonly endIndex: number;
-}
 
 export class Housekeeper {
   readonly #deps: BackupDependencies;
+  readonly #checkpoint: () => Checkpoint;
+  readonly #otherWriters: OtherWriters;
   #running: AbortController | undefined;
   #dueMs = 0;
   #pauseUntilMs = 0;
   /** The number of entries files in the latest listing. */
   #listedFiles = 0;
   #lastVerified: string | undefined;
-  /** By the ID of each history's tip, as of the previous run. */
-  #observed = new Map<string, Observation>();
+  /** The last index of each history by the ID of its tip, as of the previous run. */
+  #endIndexes = new Map<string, number>();
+  /** The latest snapshot of this member's history, and since when it is known on the monotonic clock. */
+  #latestSnapshot: { readonly name: string | undefined; readonly sinceMs: number } | undefined;
+  /** The tips of the replaced histories that the log has named. */
+  #loggedReplaced = "";
   #problem: RestoreProblem | undefined;
+  /** Whether a listing has shown a problem, or a history that continues beyond the writer's timeline. */
+  #isInDoubt = false;
   #retentionError: string | undefined;
   #rechecks = 0;
   #hadSplitBrain = false;
-  /** The timelines in the latest listing. */
-  #known = new Set<string>();
   #probedMs = 0;
   #probedTip: string | undefined;
 
-  constructor(deps: BackupDependencies) {
+  constructor(deps: BackupDependencies, checkpoint: () => Checkpoint) {
     this.#deps = deps;
+    this.#checkpoint = checkpoint;
+    this.#otherWriters = new OtherWriters(deps);
   }
 
   /** Whether an automatic restore would wait, or restore another history. */
@@ -88,7 +90,7 @@ export class Housekeeper {
       (verified !== undefined && verified !== this.#lastVerified);
     if (this.#running !== undefined || nowMs < this.#pauseUntilMs) return;
     const tipId = writer?.tipId;
-    const probeMs = this.#probedMs + (this.hasProblem ? problemProbeMs : intervalMs);
+    const probeMs = this.#probedMs + probeIntervalMs(this.#deps);
     if (!isDue && (verified === undefined || (tipId === this.#probedTip && nowMs < probeMs))) return;
     [this.#lastVerified, this.#probedMs, this.#probedTip] = [verified, nowMs, tipId];
     this.#hadSplitBrain = hasSplitBrain;
@@ -96,17 +98,10 @@ export class Housekeeper {
     void (isDue ? this.#run(writer, this.#running.signal) : this.#probe(writer!));
   }
 
-  /** Lists only the directories, and calls for a run if they suggest another result of the restore's plan. Never rejects. */
+  /** Calls for a run if a few requests suggest another result of the restore's plan. Never rejects. */
   async #probe(writer: TimelineWriter): Promise<void> {
-    const tipId = writer.tipId!;
-    const ids = (await this.#deps.target.directories().catch(() => undefined))?.filter(isTimelineId);
+    const hasChanged = await this.#otherWriters.hasChanged(writer, this.hasProblem).catch(() => false);
     this.#running = undefined;
-    if (ids === undefined) return;
-    const isNew = (id: string) => !this.#known.has(id) && id !== tipId && id !== writer.tipId;
-    const hasChanged = this.hasProblem
-      ? [...this.#known].some((id) => !ids.includes(id))
-      : !ids.includes(tipId) || ids.some(isNew);
-    this.#known = new Set(ids);
     if (hasChanged) this.#dueMs = 0;
   }
 
@@ -122,8 +117,9 @@ export class Housekeeper {
 
   /** Aborts the current run, if any. */
   cancel(): void {
-    // The result may be obsolete when this member is the leader again.
-    if (this.hasProblem) this.#dueMs = 0;
+    // The results are obsolete when this member is the leader again.
+    this.#problem = undefined;
+    this.#lastVerified = undefined;
     this.#running?.abort(new Error("this member no longer writes the backup"));
   }
 
@@ -137,41 +133,65 @@ export class Housekeeper {
       failure = error.message;
       logger.warn("failed to remove old backups", { target: target.location, error: error.message });
     };
-    await this.#applyRetention(writer, signal).catch(warn);
+    await this.#checkAndExpire(writer, signal).catch(warn);
     if (!signal.aborted) await target.removeUnfinished(unfinishedMs).catch(warn);
     this.#retentionError = failure;
     const endMs = clock.monotonicMs();
     const budgetMs = (this.#listedFiles / listedFilesPerInterval) * intervalMs;
     const recheckMs = Math.max(intervalMs, budgetMs) * recheckFraction * 4 ** this.#rechecks;
-    this.#rechecks = this.hasProblem ? this.#rechecks + 1 : 0;
+    this.#rechecks = this.#isInDoubt ? this.#rechecks + 1 : 0;
     const delayMs = Math.max(intervalMs, Math.min(budgetMs, settings.snapshotIntervalMs));
-    this.#dueMs = signal.aborted ? 0 : endMs + (this.hasProblem ? Math.min(recheckMs, delayMs) : delayMs);
+    this.#dueMs = signal.aborted ? 0 : endMs + (this.#isInDoubt ? Math.min(recheckMs, delayMs) : delayMs);
     this.#pauseUntilMs = endMs + Math.min(pauseFactor * (endMs - startMs), intervalMs);
     this.#running = undefined;
   }
 
-  /** @throws the first error, after deleting what can be deleted. */
-  async #applyRetention(writer: TimelineWriter | undefined, signal: AbortSignal): Promise<void> {
-    const { target, settings, clock } = this.#deps;
-    const tipIds = [writer?.tipId];
+  async #checkAndExpire(writer: TimelineWriter | undefined, signal: AbortSignal): Promise<void> {
+    const { target } = this.#deps;
+    const tipIdBefore = writer?.tipId;
     const snapshot = writer?.monitor.verified;
     const ids = await target.directories();
     const catalog = await readCatalog(target, { skipSizes: true, signal });
-    // The catalog omits empty directories.
-    this.#known = new Set([...ids.filter(isTimelineId), ...catalog.timelines.keys()]);
-    if (snapshot) this.#report(findRestoreProblem(this.#deps, catalog, { tipId: tipIds[0]!, snapshot }));
+    signal.throwIfAborted();
+
     const segments = [...catalog.timelines.values()].flatMap((timeline) => timeline.segments);
     this.#listedFiles = segments.reduce((sum, { files }) => sum + files, 0);
+
     // The writer may have started a child timeline during the listing.
-    tipIds.push(writer?.tipId);
-    const history = tipIds.map((id) => ownHistory(catalog, id)).findLast(Boolean);
-    this.#observe(catalog, history);
-    const context: RetentionContext = {
-      policy: settings,
-      own: history && { history, verified: writer?.monitor.verified?.name },
-      wallMs: clock.wallMs(),
-      observedMs: ({ tip }) => clock.monotonicMs() - this.#observed.get(tip.id)!.sinceMs,
-    };
+    const own = writer ? historyWithTip(catalog, [tipIdBefore, writer.tipId]) : this.#earlierHistory(catalog);
+    this.#otherWriters.remember(ids, catalog, own);
+    if (snapshot) this.#report(findRestoreProblem(this.#deps, catalog, { tipId: tipIdBefore!, snapshot }));
+    this.#isInDoubt = this.hasProblem || (snapshot !== undefined && own === undefined);
+
+    this.#logOtherHistories(catalog, own);
+    if (own === undefined) return;
+    if (snapshot && !this.hasProblem) this.#logReplacedHistories(catalog);
+
+    const verified = writer ? writer.monitor.verified?.name : this.#checkpoint().verified?.snapshot;
+    await this.#removeExpired(catalog, this.#retentionContext(own, verified), signal);
+  }
+
+  /** The history of a member that cannot start a timeline. If the target is full, only retention lets it continue. */
+  #earlierHistory(catalog: Catalog): History | undefined {
+    const history = historyWithTip(catalog, [this.#checkpoint().written?.timeline]);
+    // A history that is ahead of this data belongs to the server that this one was copied from.
+    const isAhead = history !== undefined && history.endIndex > this.#deps.server.applied.index;
+    return isAhead ? undefined : history;
+  }
+
+  #retentionContext(history: History, verified: string | undefined): RetentionContext {
+    const { settings, clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const name = history.snapshots.at(-1)?.name;
+    const known = this.#latestSnapshot;
+    const sinceMs = known !== undefined && known.name === name ? known.sinceMs : nowMs;
+    this.#latestSnapshot = { name, sinceMs };
+    return { policy: settings, history, verified, wallMs: clock.wallMs(), observedMs: nowMs - sinceMs };
+  }
+
+  /** @throws the first error, after deleting what can be deleted. */
+  async #removeExpired(catalog: Catalog, context: RetentionContext, signal: AbortSignal): Promise<void> {
+    const { target } = this.#deps;
     let failure: unknown = listErrorsOf(catalog.timelines.values()).map((message) => new Error(message))[0];
     /** Timelines with a file that could not be deleted. Their metadata stays, so that the file remains part of its history. */
     const failed = new Set<string>();
@@ -184,30 +204,40 @@ export class Housekeeper {
       });
     };
     await removeAll(expiredFiles(target, catalog, context), remove, signal);
-    // While a restore would not choose this history, an operator may need the others.
-    if (snapshot && !this.hasProblem)
-      await removeAll(replacedFiles(target, catalog, context), (name) => target.remove(name), signal);
     if (failure !== undefined) throw failure;
   }
 
-  #observe({ histories }: Catalog, own: History | undefined): void {
-    const { target, server, clock, logger, metrics } = this.#deps;
-    const previous = this.#observed;
-    const since = new Map([...previous.values()].map(({ key, sinceMs }) => [key, sinceMs]));
-    this.#observed = new Map();
+  #logReplacedHistories(catalog: Catalog): void {
+    const { target, logger } = this.#deps;
+    const timelines = replacedHistories(catalog).map(({ history }) => history.tip.id);
+    const isNews = timelines.length > 0 && timelines.join() !== this.#loggedReplaced;
+    this.#loggedReplaced = timelines.join();
+    if (!isNews) return;
+
+    logger.warn("replaced histories take space in the backup target until you remove them", {
+      target: target.location,
+      timelines,
+      action: "`etclite utl backups` shows their size, and deletes them with --remove-replaced",
+    });
+  }
+
+  #logOtherHistories({ histories }: Catalog, own: History | undefined): void {
+    const { target, server, logger, metrics } = this.#deps;
+    const previous = this.#endIndexes;
+    this.#endIndexes = new Map(histories.map(({ tip, endIndex }) => [tip.id, endIndex]));
     for (const history of histories) {
-      const { tip, snapshots, windows, endIndex } = history;
-      const key = snapshots.at(-1)?.name ?? `${tip.id} ${endIndex}`;
-      this.#observed.set(tip.id, { key, sinceMs: since.get(key) ?? clock.monotonicMs(), endIndex });
+      const { tip, windows, endIndex } = history;
       if (own === undefined || history === own) continue;
-      const before = history.lineage.map(({ timeline }) => previous.get(timeline.id)).findLast(Boolean);
+      const before = history.lineage
+        .map(({ timeline }) => previous.get(timeline.id))
+        .findLast((index) => index !== undefined);
       const fields = {
         target: target.location,
         timeline: tip.id,
         writer: tip.info && describeWriter(tip.info),
       };
       const [revision, backupRevision] = [server.applied.revision, windows.at(-1)?.to.revision ?? 0];
-      if (before !== undefined && endIndex > before.endIndex) {
+      if (before !== undefined && endIndex > before) {
         metrics.otherWriters.inc();
         logger.warn(
           "another cluster writes its backup to this target; give each cluster its own target",
@@ -237,10 +267,10 @@ async function removeAll(
   }
 }
 
-function ownHistory(
-  { histories, timelines, duplicates }: Catalog,
-  tipId: string | undefined,
+/** Undefined if another server has continued these timelines: the history is then that server's. */
+function historyWithTip(
+  { histories }: Catalog,
+  tipIds: readonly (string | undefined)[],
 ): History | undefined {
-  const timeline = tipId === undefined ? undefined : timelines.get(tipId);
-  return timeline && (histories.find(({ tip }) => tip === timeline) ?? duplicates.get(timeline));
+  return histories.find(({ tip }) => tipIds.includes(tip.id));
 }

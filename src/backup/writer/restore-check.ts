@@ -1,9 +1,10 @@
 /** Runs the plan of an automatic restore on a listing of the target. */
 import { messageOf } from "../../lib/caught.ts";
-import type { Catalog } from "../catalog.ts";
+import { type Catalog, historyEndingAt } from "../catalog.ts";
 import type { History } from "../histories.ts";
 import { planAutomaticRestore } from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
+import { describeWriter } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
 export type RestoreProblem = Readonly<Record<"error" | "action", string>>;
@@ -16,7 +17,7 @@ interface Uploaded {
 
 /** Returns undefined if the restore would choose the writer's history. */
 export function findRestoreProblem(
-  { target, member }: BackupDependencies,
+  { target, member, server }: BackupDependencies,
   catalog: Catalog,
   { tipId, snapshot }: Uploaded,
 ): RestoreProblem | undefined {
@@ -33,13 +34,25 @@ export function findRestoreProblem(
     histories.find((history) => history.tip === tip) ??
     duplicates.get(tip) ??
     histories.find(({ lineage }) => lineage.some(({ timeline }) => timeline === tip));
+  const remedy = actionFor(catalog, own);
   try {
     const { history } = planAutomaticRestore(catalog, target.location, member.tokenDigest);
-    if (history === own) return undefined;
-    const error = `the history of timeline ${history.tip.id} has replaced that of this cluster`;
-    return { error, action: actionFor(catalog, own) };
+    const { id, info } = history.tip;
+    const writer = info ? ` (${describeWriter(info)})` : "";
+    if (history !== own) {
+      return {
+        error: `the history of timeline ${id}${writer} has replaced that of this cluster`,
+        action: remedy,
+      };
+    }
+
+    // A copy of an idle member continues its history without a fork. Only entries that the leader lacks reveal it.
+    const isContinued = history.tip !== tip && history.endIndex > server.applied.index;
+    if (!isContinued) return undefined;
+    const error = `timeline ${id}${writer} continues this cluster's history with entries that the cluster does not have`;
+    return { error, action: actionFor(catalog, historyEndingAt(tip, timelines)) };
   } catch (error) {
-    return { error: messageOf(error), action: actionFor(catalog, own) };
+    return { error: messageOf(error), action: remedy };
   }
 }
 

@@ -26,9 +26,10 @@ async function expired({ target }: TestBackup, scenario: Scenario): Promise<stri
   const found: string[] = [];
   for await (const batch of expiredFiles(target, catalog, {
     policy: { retentionMs: (scenario.retentionSeconds ?? 0) * 1000, snapshotsMax: scenario.keep ?? 0 },
-    own: { history, verified },
+    history,
+    verified,
     wallMs: beginMs + 1000 * day * 1000,
-    observedMs: () => (scenario.observedSeconds ?? 0) * 1000,
+    observedMs: (scenario.observedSeconds ?? 0) * 1000,
   })) {
     for (const file of batch.map((name) => parseName(name)!)) {
       if (file.kind === "metadata") found.push("metadata");
@@ -71,12 +72,24 @@ describe("retention", () => {
     assert.deepEqual(await expired(backup, { own, keep: 1, verified: 0 }), []);
   });
 
-  it("applies another history's own retention period to it", async () => {
+  it("deletes nothing of another history, even of one that it has replaced", async () => {
     const backup = new TestBackup();
-    backup.timeline({ retentionMs: 100_000, log: "b" }, ...threeSnapshots);
-    const strict = { own: backup.timeline({}, "snapshot 50"), retentionSeconds: 1, keep: 1 };
-    assert.deepEqual(await expired(backup, { ...strict, observedSeconds: 50 }), []);
-    assert.deepEqual(await expired(backup, { ...strict, observedSeconds: 100 * day }), firstTwo);
+    const replaces = [link(backup.timeline({ retentionMs: 1000, log: "b" }, ...threeSnapshots), 40)];
+    backup.timeline({ retentionMs: 1000, log: "c" }, ...threeSnapshots);
+    backup.timeline({ retentionMs: 1000, log: "d" }, "entries 31-40");
+    const own = backup.timeline({ epoch: { id: "drill", replaces } }, "snapshot 50", "snapshot 60");
+    const strict = { own, retentionSeconds: 1, keep: 1, observedSeconds: 100 * day };
+    assert.deepEqual(await expired(backup, strict), ["snapshot 50"]);
+  });
+
+  it("keeps every recovery point that it shares with a copy", async () => {
+    const backup = new TestBackup();
+    const root = backup.timeline({ retentionMs: 1000 }, ...threeSnapshots);
+    const parent = link(root, 40);
+    backup.timeline({ parent, retentionMs: 1000, log: "b" }, "entries 41-45", "snapshot 45");
+    const own = backup.timeline({ parent }, "entries 41-49", "snapshot 49", "entries 50-60", "snapshot 60");
+    const strict = { own, retentionSeconds: 1, keep: 1, observedSeconds: 100 * day };
+    assert.deepEqual(await expired(backup, strict), ["snapshot 49", "entries 41-49"]);
   });
 
   it("keeps the files that a fork depends on", async () => {
@@ -106,16 +119,5 @@ describe("retention", () => {
     const own = backup.timeline({ parent: link(root, 20) }, "entries 21-25", "entries 26-30", "snapshot 31");
     const all = ["snapshot 10", "entries 11-20", "entries 21-22", "metadata", "entries 21-25"];
     assert.deepEqual(await expired(backup, { own, keep: 1 }), all);
-  });
-
-  it("deletes a history without a snapshot only after it has stopped growing", async () => {
-    const backup = new TestBackup();
-    backup.timeline({ retentionMs: 1000 }, "entries 31-40");
-    const scenario = { own: backup.timeline({}, "snapshot 10"), retentionSeconds: 1 };
-    assert.deepEqual(await expired(backup, { ...scenario, observedSeconds: 1000 }), []);
-    assert.deepEqual(await expired(backup, { ...scenario, observedSeconds: 2 * day }), [
-      "entries 31-40",
-      "metadata",
-    ]);
   });
 });

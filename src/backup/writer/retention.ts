@@ -1,12 +1,12 @@
 /**
- * Decides which files have expired. Each history is handled separately and always keeps its latest snapshot with the entries after it.
- * Replaced histories expire completely (replaced-histories.ts). The rules and their reasons are in ../DESIGN.md.
+ * Decides which files of the member's own history have expired. That history always keeps its latest snapshot with the entries after it,
+ * and every other history keeps all its files. The rules and their reasons are in ../DESIGN.md.
  */
 import type { Catalog } from "../catalog.ts";
 import { fingerprintOf } from "../fingerprint.ts";
 import type { History } from "../histories.ts";
 import { formatName } from "../names.ts";
-import { filesOf, type SnapshotFile } from "../read-files.ts";
+import { filesOf } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
 import { ancestry, lastPointOf, type Timeline } from "../timelines.ts";
 
@@ -19,16 +19,15 @@ export interface RetentionPolicy {
 
 export interface RetentionContext {
   readonly policy: RetentionPolicy;
-  /** The history that this member writes, and the name of its latest verified snapshot. */
-  readonly own: { readonly history: History; readonly verified: string | undefined } | undefined;
+  /** The history that this member writes. */
+  readonly history: History;
+  /** The name of its latest snapshot that was read back. */
+  readonly verified: string | undefined;
   readonly wallMs: number;
-  /** For how many monotonic milliseconds this process has known the history's latest snapshot, or its end if it has none. */
-  readonly observedMs: (history: History) => number;
+  /** For how many monotonic milliseconds this process has known the history's latest snapshot. */
+  readonly observedMs: number;
 }
 
-const dayMs = 24 * 3_600_000;
-/** Assumed for a history that does not record its `--backup-retention`: that flag's default. */
-const unknownRetentionMs = 7 * dayMs;
 /** This many clock jumps in one direction indicate a server that runs only occasionally. */
 const jumpsMax = 8;
 
@@ -47,23 +46,27 @@ export async function* expiredFiles(
   { histories, timelines, duplicates }: Catalog,
   context: RetentionContext,
 ): AsyncGenerator<readonly string[], void, undefined> {
+  const own = context.history;
+  if (!isReadable(own)) return;
+
+  const expiredCount = expiredSnapshotCount(timelines, context);
+  const expiredSnapshots = new Set(own.snapshots.slice(0, expiredCount));
+  const others = histories.filter((history) => history !== own);
+  const keptSnapshots = new Set([
+    ...own.snapshots.slice(expiredCount),
+    ...others.flatMap(({ snapshots }) => snapshots),
+  ]);
+
+  // Another history also keeps the ancestors that it shares with this member's.
+  const ownFirstIndex = await firstKeptIndex(target, expiredCount, context);
   const kept = new Map<Timeline, Kept[]>([...timelines.values()].map((timeline) => [timeline, []]));
-  const firstIndexes = new Map<History, number>();
-  const expiredSnapshots = new Set<SnapshotFile>();
-  const keptSnapshots = new Set<SnapshotFile>();
-  for (const history of histories) {
-    const count = expiredSnapshotCount(history, timelines, context);
-    for (const [at, file] of history.snapshots.entries())
-      (at < count ? expiredSnapshots : keptSnapshots).add(file);
-    const firstIndex = await firstKeptIndex(target, history, count, context);
-    firstIndexes.set(history, firstIndex);
-    for (const { timeline, through } of history.lineage) kept.get(timeline)!.push({ firstIndex, through });
-  }
-  for (const [tip, history] of duplicates) {
-    const firstIndex = firstIndexes.get(history)!;
+  const tips = [...histories.map((history) => [history.tip, history] as const), ...duplicates];
+  for (const [tip, history] of tips) {
+    const firstIndex = history === own ? ownFirstIndex : 0;
     for (const { timeline, through } of ancestry(tip, timelines))
       kept.get(timeline)!.push({ firstIndex, through });
   }
+
   // A timeline that belongs to no history has corrupt links. It is left to the operator.
   for (const ranges of kept.values())
     if (ranges.length === 0) ranges.push({ firstIndex: 0, through: Number.MAX_SAFE_INTEGER });
@@ -87,7 +90,7 @@ export async function* expiredFiles(
 }
 
 /** Yields the entries files of a timeline that end outside `kept`. */
-export async function* expiredEntries(
+async function* expiredEntries(
   target: BackupTarget,
   { id, segments }: Timeline,
   kept: readonly Kept[],
@@ -116,22 +119,12 @@ export async function* expiredEntries(
 /** Files that end before the returned index have expired. */
 async function firstKeptIndex(
   target: BackupTarget,
-  history: History,
   expiredCount: number,
-  context: RetentionContext,
+  { history, policy }: RetentionContext,
 ): Promise<number> {
   const oldest = history.snapshots[expiredCount];
-  if (!isReadable(history)) return 0;
-  const retentionMs = retentionMsOf(history, context);
-  if (oldest === undefined) {
-    // Nothing can be restored. The first snapshot may still be uploading.
-    const isAbandoned =
-      history !== context.own?.history && context.observedMs(history) > Math.max(retentionMs, dayMs);
-    return isAbandoned ? Number.MAX_SAFE_INTEGER : 0;
-  }
-  const isUnlimited =
-    retentionMs === Infinity && (history !== context.own?.history || context.policy.snapshotsMax === 0);
-  if (isUnlimited) return 0;
+  const isUnlimited = policy.retentionMs === 0 && policy.snapshotsMax === 0;
+  if (oldest === undefined || isUnlimited) return 0;
   if (history.segments.every(({ first }) => first.index >= oldest.index)) return oldest.index;
   // The next leader recognizes its history by the last request, which in an idle cluster may precede every snapshot.
   const { entries } = await fingerprintOf(target, history);
@@ -141,28 +134,15 @@ async function firstKeptIndex(
 const isReadable = ({ lineage }: History): boolean =>
   lineage.every(({ timeline }) => timeline.listError === undefined);
 
-/** Another server's history is kept at least as long as that server was configured to keep it. */
-export function retentionMsOf(history: History, { policy, own }: RetentionContext): number {
-  const recordedMs =
-    history === own?.history ? policy.retentionMs : (history.tip.info?.retentionMs ?? unknownRetentionMs);
-  return Math.max(policy.retentionMs || Infinity, recordedMs || Infinity);
-}
-
 /** How many of the history's oldest snapshots have expired. */
-function expiredSnapshotCount(
-  history: History,
-  timelines: Catalog["timelines"],
-  context: RetentionContext,
-): number {
-  const { policy, own } = context;
+function expiredSnapshotCount(timelines: Catalog["timelines"], context: RetentionContext): number {
+  const { policy, history, verified } = context;
   const { snapshots } = history;
-  if (!isReadable(history)) return 0;
   // A snapshot expires when its successor is older than the retention period.
-  const byAge = Math.max(0, lastOlderThan(retentionMsOf(history, context), history, timelines, context));
-  if (history !== own?.history) return byAge;
+  const byAge = Math.max(0, lastOlderThan(policy.retentionMs || Infinity, timelines, context));
   const byCount = policy.snapshotsMax === 0 ? 0 : snapshots.length - policy.snapshotsMax;
   // An older snapshot is deleted only after a later one was read back successfully.
-  const verifiedAt = snapshots.findIndex(({ name }) => name === own.verified);
+  const verifiedAt = snapshots.findIndex(({ name }) => name === verified);
   return Math.max(0, Math.min(Math.max(byAge, byCount), verifiedAt));
 }
 
@@ -171,14 +151,13 @@ function expiredSnapshotCount(
  * Writers schedule snapshots on the monotonic clock, so a step far longer than their interval is a clock jump or downtime, and counts
  * as zero.
  */
-export function lastOlderThan(
+function lastOlderThan(
   retentionMs: number,
-  history: History,
   timelines: Catalog["timelines"],
   context: RetentionContext,
 ): number {
-  const { snapshots } = history;
-  let ageMs = context.observedMs(history);
+  const { snapshots } = context.history;
+  let ageMs = context.observedMs;
   let [jumps, jumpedMs] = [0, 0];
   for (let at = snapshots.length - 1; at >= 0; at--) {
     const { atMs, timeline } = snapshots[at]!;

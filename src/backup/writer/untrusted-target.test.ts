@@ -128,7 +128,7 @@ describe("the writer's check of the restore's plan", () => {
     assert.ok(member.ageSeconds > 300);
   });
 
-  it("accepts a replaced history, and deletes it after the retention period", async () => {
+  it("accepts a replaced history, never deletes it, and logs once that it takes space", async () => {
     const backup = new TestBackup();
     const replaces = [link(backup.timeline({ retentionMs: 1000 }, "snapshot 1"), 1)];
     const member = await running(backup.target, {
@@ -137,7 +137,8 @@ describe("the writer's check of the restore's plan", () => {
     assert.deepEqual([await member.histories(), member.ageSeconds], [2, 0]);
     await member.clock.advance(3_600_000);
     await member.advance(2000);
-    assert.deepEqual(await member.windows(), [[3, 3]]);
+    assert.deepEqual([await member.histories(), member.problems!.list()], [2, []]);
+    assert.equal(logOf(member).match(/--remove-replaced/g)?.length, 1);
   });
 });
 

@@ -49,6 +49,8 @@ export class TestMember {
   history: BackupDependencies["history"];
   /** The key file, which `startWriter` reads. */
   keys: BackupKeys | undefined;
+  /** Replaces the checks of the key file and of the directory, which pass by default. */
+  local: Partial<BackupDependencies["local"]> = {};
   /** The content of the recovery points file, which survives restarts. */
   pointsText = "";
   checkpointText = "";
@@ -88,6 +90,10 @@ export class TestMember {
       directory: this.directory,
       ...(this.history && { history: this.history }),
       keyIds: this.keys?.ids ?? [],
+      local: {
+        readKeyIds: async () => (await this.local.readKeyIds?.()) ?? this.keys?.ids ?? [],
+        requireWritable: async (directory) => this.local.requireWritable?.(directory),
+      },
       server: this.#server(),
       log: this.log,
       points: new RecoveryPointsFile(

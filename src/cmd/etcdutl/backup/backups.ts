@@ -1,15 +1,17 @@
-/** `etclite utl backups`: lists the recovery points of a backup, and verifies its files. */
+/** `etclite utl backups`: lists the recovery points of a backup, verifies its files, and removes replaced histories. */
 import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
 import { bytesOf } from "../../../backup/histories.ts";
 import type { RecoveryPoint } from "../../../backup/names.ts";
 import { openTarget } from "../../../backup/open-target.ts";
 import { timeText } from "../../../backup/plan-restore.ts";
+import { replacedHistories } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 import { describeWriter, linkToJson } from "../../../backup/timeline-file.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { textTable } from "../../../lib/text-table.ts";
 import type { CommandCall, CommandOutput } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
+import { describeReplaced, removeReplaced } from "./remove-replaced.ts";
 import { verifyBackup } from "./verify-backup.ts";
 
 const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
@@ -40,6 +42,10 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
       flags.string("key-file"),
       flags.bool("allow-plaintext"),
     );
+    // A script expects nothing but the list on stdout.
+    const report = flags.string("write-out") === "json" ? output.err : output.out;
+    if (flags.bool("remove-replaced")) await removeReplaced(target, (line) => report(`${line}\n`));
+
     const catalog = await readCatalog(target, { mayBlock: true });
     output.out(print(catalog, target));
     if (flags.bool("verify")) return await verify(target, catalog, output);
@@ -90,10 +96,17 @@ function simpleText(catalog: Catalog, target: BackupTarget): string {
       return [...gap, `${timeText(from)} to ${timeText(to)}: ${facts.join(", ")}`];
     }),
   );
-  return `${lines.join("\n")}\n`;
+  return `${lines.join("\n")}\n${replacedText(catalog)}`;
 }
 
-function tables({ histories, timelines }: Catalog): string {
+function replacedText(catalog: Catalog): string {
+  const lines = replacedHistories(catalog).map((replaced) => `Replaced: ${describeReplaced(replaced)}\n`);
+  if (lines.length === 0) return "";
+  return `${lines.join("")}No server deletes a replaced history. If the clusters that wrote these are gone, add --remove-replaced.\n`;
+}
+
+function tables(catalog: Catalog): string {
+  const { histories, timelines } = catalog;
   const windowRows = histories.flatMap(({ tip, windows }) =>
     windows.map((window) => {
       const { from, to, snapshots } = window;
@@ -111,12 +124,14 @@ function tables({ histories, timelines }: Catalog): string {
   ]);
   return (
     textTable(["from", "to", "from revision", "to revision", "snapshots", "size", "timeline"], windowRows) +
-    textTable(["timeline", "member", "cluster id", "continues", "size", "key"], timelineRows)
+    textTable(["timeline", "member", "cluster id", "continues", "size", "key"], timelineRows) +
+    replacedText(catalog)
   );
 }
 
 /** As in `branch.json`, a timeline is called a branch here: scripts depend on these keys. */
-function toJson({ histories, timelines }: Catalog): object {
+function toJson(catalog: Catalog): object {
+  const { histories, timelines } = catalog;
   const point = ({ index, revision, atMs }: RecoveryPoint) => ({ time: timeText({ atMs }), revision, index });
   return {
     windows: histories.flatMap(({ tip, windows }) =>
@@ -129,6 +144,11 @@ function toJson({ histories, timelines }: Catalog): object {
         bytes: bytesOf(window),
       })),
     ),
+    replaced: replacedHistories(catalog).map(({ history, successor, bytes }) => ({
+      branch: history.tip.id,
+      replacedBy: successor.tip.id,
+      bytes,
+    })),
     branches: [...timelines.values()].map(({ id, info, parent, bytes }) => {
       const { clusterId, memberId, memberName, host, beginMs: startMs, keyId } = info ?? {};
       return {
