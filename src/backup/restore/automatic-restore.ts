@@ -152,8 +152,7 @@ class Attempt {
     const { signal, whenAllEmpty } = this.#control;
 
     const [keyId] = opened.keyIds;
-    const needsPermit = keyId !== undefined && !enablesAuth && !(await hasAuthentication(store.dir));
-    if (needsPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
+    const needsPermit = await checkPermit(opened, store.dir, enablesAuth);
 
     const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
     for (let failures = 1; ; failures++) {
@@ -161,7 +160,7 @@ class Attempt {
       try {
         await whenAllEmpty();
         this.#report("uploading the first snapshot of the new history");
-        if (needsPermit) await grantPermit(target, keyId);
+        if (needsPermit) await grantPermit(target, keyId!);
         return await upload();
       } catch (error) {
         await this.#wait(messageOf(error), transferRetryMs(failures, target.bytes - startBytes));
@@ -201,6 +200,20 @@ function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, repla
   if (revisionOf(history) < replaced.revisionMin) {
     throw new Error(`the backup does not reach revision ${replaced.revisionMin}`);
   }
+}
+
+/**
+ * Resolves with whether a server on the store in `dir` needs the permit to run without authentication.
+ * @throws Error if it does, and the target has none.
+ */
+export async function checkPermit(
+  target: EncryptedTarget,
+  dir: string,
+  enablesAuth: boolean,
+): Promise<boolean> {
+  const needsPermit = target.keyIds.length > 0 && !enablesAuth && !(await hasAuthentication(dir));
+  if (needsPermit && !(await hasPermit(target))) throw new Error(noPermitMessage);
+  return needsPermit;
 }
 
 async function hasAuthentication(dir: string): Promise<boolean> {

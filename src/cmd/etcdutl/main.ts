@@ -4,7 +4,13 @@ import { checkShell } from "../flags/completion-script.ts";
 import { text } from "../flags/define-flag.ts";
 import type { Flag } from "../flags/flags.ts";
 import { ExitCode } from "./exit-codes.ts";
-import { backupRestoreFlags, fromFlag, keyFlags, restoreFlags } from "./snapshot-restore-flags.ts";
+import {
+  backupRestoreFlags,
+  drillFlags,
+  fromFlag,
+  keyFlags,
+  restoreFlags,
+} from "./snapshot-restore-flags.ts";
 
 const globalFlags: readonly Flag[] = [
   {
@@ -60,6 +66,13 @@ export const utlCommands: Command = {
           default: false,
           usage: "Read every file, and fail if anything cannot be restored",
         },
+        {
+          name: "remove-replaced",
+          kind: "bool",
+          default: false,
+          usage:
+            "Delete the histories that are listed as replaced, after reading the latest recovery point that replaces them",
+        },
       ],
       run: async (call) => (await import("./backup/backups.ts")).backups(call),
     },
@@ -92,6 +105,13 @@ export const utlCommands: Command = {
         },
       ],
       run: async (call) => (await import("./defrag.ts")).defrag(call),
+    },
+    {
+      use: "drill --from {target}",
+      short: "Tests a continuous backup: restores it into a temporary directory, and checks the result",
+      flags: drillFlags,
+      checkArgs: noArgs,
+      run: async (call) => (await import("./backup/drill.ts")).drill(call),
     },
     {
       use: "export --to-etcd {output dir} --data-dir {data dir}",

@@ -1,7 +1,5 @@
 /** Creates a shared log that starts with a restored store. Members load it from there, so no data directory is written. */
 
-import { rmSync } from "node:fs";
-import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
@@ -9,6 +7,7 @@ import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { withTemporaryDir } from "../../lib/runtime/temporary-dir.ts";
 import { finish, finishAsync } from "../../lib/steps.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
 import type { LogStore } from "../../replication/shared/log-store.ts";
@@ -48,7 +47,7 @@ export async function createSharedLog<T>(
   try {
     // Report a wrong URL before the slow work.
     if ((await store.inspect()) !== undefined) throw alreadyExists(store);
-    return await withTemporaryDir(async (parent) => {
+    return await withTemporaryDir(join(tmpdir(), "etclite-restore-"), async (parent) => {
       const dir = join(parent, names.database);
       logger.info("preparing the shared log", { "shared-log": store.displayName, "temporary-dir": parent });
       const filled = await fillStore(dir);
@@ -65,22 +64,6 @@ const alreadyExists = ({ displayName }: LogStore): Error =>
   new Error(
     `${displayName} has a log already, which was not changed: restore into a new schema, before any member starts on it`,
   );
-
-/** The directory holds a copy of all data, so it is also removed if the process is interrupted. */
-async function withTemporaryDir<T>(body: (dir: string) => Promise<T>): Promise<T> {
-  const dir = await mkdtemp(join(tmpdir(), "etclite-restore-"));
-  const signals = ["SIGINT", "SIGTERM"] as const;
-  const remove = () => {
-    rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
-    for (const signal of signals) process.off(signal, interrupt);
-  };
-  const interrupt = (signal: NodeJS.Signals) => {
-    remove();
-    process.kill(process.pid, signal);
-  };
-  for (const signal of signals) process.on(signal, interrupt);
-  return body(dir).finally(remove);
-}
 
 async function upload(backend: Backend, store: LogStore, logger: Logger): Promise<void> {
   const position = await leaveCluster(backend);

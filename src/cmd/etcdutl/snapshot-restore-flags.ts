@@ -91,8 +91,8 @@ export const keyFlags: readonly Flag[] = [
   },
 ];
 
-/** Flags of `etclite utl restore`. */
-export const backupRestoreFlags: readonly Flag[] = [
+/** Flags that select a recovery point. */
+const recoveryPointFlags: readonly Flag[] = [
   text("from", "The backup target: a directory, or s3://bucket/prefix (default: backup-to in --config-file)"),
   ...keyFlags,
   {
@@ -109,6 +109,24 @@ export const backupRestoreFlags: readonly Flag[] = [
     "timeline",
     "Restore this timeline and its ancestors. Required if several histories contain the recovery point",
   ),
+];
+
+/** Flags of `etclite utl drill`. */
+export const drillFlags: readonly Flag[] = [
+  ...recoveryPointFlags,
+  text(
+    "config-file",
+    "A member's configuration file. Supplies the target and the key file, and the settings of an automatic restore",
+  ),
+  text(
+    "temp-dir",
+    "Where to create the temporary directory (default: TMPDIR or /var/tmp, whichever is on a disk with enough space)",
+  ),
+];
+
+/** Flags of `etclite utl restore`. */
+export const backupRestoreFlags: readonly Flag[] = [
+  ...recoveryPointFlags,
   { ...text("branch", "Former name of --timeline"), isHidden: true },
   {
     name: "keep-revisions",

@@ -65,7 +65,8 @@ const isFile = (path: string): Promise<boolean> =>
     () => false,
   );
 
-function goalOf(revision: bigint, time: string): Goal {
+/** The recovery point that `--to-revision` and `--to-time` specify. */
+export function goalOf(revision: bigint, time: string): Goal {
   if (revision > 0n && time !== "") throw new Error("--to-revision and --to-time are mutually exclusive");
   if (revision > BigInt(Number.MAX_SAFE_INTEGER)) throw new Error("--to-revision is too large");
   if (revision > 0n) return { revision: Number(revision) as Revision };

@@ -1,0 +1,196 @@
+/** `etclite utl drill`: restores a backup into a temporary directory, checks the result, and removes it. It only reads the target. */
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type Catalog, readCatalog } from "../../../backup/catalog.ts";
+import type { EncryptedTarget } from "../../../backup/encrypted-target.ts";
+import { openTarget } from "../../../backup/open-target.ts";
+import {
+  candidateHistories,
+  type Goal,
+  planAutomaticRestore,
+  planRestore,
+  type RestorePlan,
+  timeText,
+} from "../../../backup/plan-restore.ts";
+import { checkPermit } from "../../../backup/restore/automatic-restore.ts";
+import { snapshotSize } from "../../../backup/restore/fetch-snapshot.ts";
+import { MeteredTarget } from "../../../backup/restore/metered-target.ts";
+import { type Restored, restoreBackup } from "../../../backup/restore/restore-backup.ts";
+import { directoryOf } from "../../../backup/target-identity.ts";
+import { backupOnEmptyOf } from "../../../config/bootstrap.ts";
+import type { Config } from "../../../config/config.ts";
+import { messageOf } from "../../../lib/caught.ts";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { exists } from "../../../lib/runtime/exists.ts";
+import { isWithin, resolveLinks } from "../../../lib/runtime/mounts.ts";
+import { isInMemory, withTemporaryDir } from "../../../lib/runtime/temporary-dir.ts";
+import { tokenDigest } from "../../../replication/raft/auto/protocol.ts";
+import { describeShortage, freeOnDisk } from "../../../server/datadir/copy-space.ts";
+import { type DirReport, inspectDir } from "../../../server/datadir/inspect.ts";
+import { lockStopped, storeOf } from "../../../server/datadir/open-stopped.ts";
+import { spaceToRun } from "../../../storage/backend/space.ts";
+import type { CommandCall } from "../../flags/command.ts";
+import { ExitCode, failWith } from "../exit-codes.ts";
+import { loggerTo } from "../log-lines.ts";
+import { readConfig } from "../restore-member.ts";
+import { goalOf } from "./restore.ts";
+
+interface Drill {
+  readonly config: Config | undefined;
+  readonly target: EncryptedTarget;
+  readonly keyFile: string;
+  readonly catalog: Catalog;
+  readonly goal: Goal;
+  readonly timeline: string | undefined;
+  readonly allowsPlaintext: boolean;
+}
+
+interface Verdict {
+  readonly text: string;
+  /** The member is configured to restore itself, and could not. */
+  readonly isProblem: boolean;
+}
+
+/** The restore may share a disk with a running member, which must not run out of space. Its entries may also enlarge the database. */
+const spacePerSnapshotByte = 2;
+
+export async function drill({ flags, output }: CommandCall): Promise<number> {
+  const startMs = performance.now();
+  try {
+    const settings = await prepare(flags);
+    const { target, catalog, goal, timeline } = settings;
+    const plan = planRestore(candidateHistories(catalog, target.location, timeline), goal);
+    const parent = await chooseParent(flags.string("temp-dir"), settings, plan);
+
+    const problems = await withTemporaryDir(join(parent, "etclite-drill-"), async (dataDir) => {
+      output.err(`Restoring ${target.location} into ${dataDir}, which is removed afterwards.\n`);
+      const metered = new MeteredTarget(target, new AbortController().signal);
+      const restored = await restoreInto(dataDir, { ...settings, metered }, loggerTo(output, "warn"));
+      const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+
+      const { store, problems } = await inspect(dataDir);
+      const automatic = await checkAutomaticRestore(settings, restored, dataDir);
+      const { point, plan } = restored;
+      const lines = [
+        `recovery point: ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id})`,
+        `keys: ${store?.keys ?? "unknown"}`,
+        `restore: ${seconds} s, ${humanBytes(metered.bytes)} read`,
+        `automatic restore: ${automatic.text}`,
+      ];
+      output.out(`${lines.join("\n")}\n`);
+      return [
+        ...problems,
+        ...backupProblemsOf(restored),
+        ...(automatic.isProblem ? [cannotRestoreItself] : []),
+      ];
+    });
+
+    for (const problem of problems) output.out(`problem: ${problem}\n`);
+    output.out(problems.length === 0 ? "the drill has passed\n" : "the drill has failed\n");
+    return problems.length === 0 ? ExitCode.success : ExitCode.error;
+  } catch (error) {
+    return failWith(output, ExitCode.error, error);
+  }
+}
+
+const cannotRestoreItself = "a member with this configuration and an empty disk would wait for an operator";
+
+async function prepare(flags: CommandCall["flags"]): Promise<Drill> {
+  const path = flags.string("config-file");
+  const config = path === "" ? undefined : await readConfig(path);
+  const from = flags.string("from") || config?.backupTo;
+  if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
+
+  const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
+  const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : (config?.backupKeyFile ?? "");
+  const allowsPlaintext = flags.bool("allow-plaintext");
+  const target = await openTarget(from, keyFile, allowsPlaintext);
+  const catalog = await readCatalog(target, { skipSizes: true });
+  const timeline = flags.string("timeline") || undefined;
+  return { config, target, keyFile, catalog, goal, timeline, allowsPlaintext };
+}
+
+/** Returns the directory in which the temporary one is created. @throws Error with the reason to reject each candidate. */
+async function chooseParent(given: string, { config, target }: Drill, plan: RestorePlan): Promise<string> {
+  const { bytes } = await snapshotSize(target, plan);
+  const neededBytes = spaceToRun(spacePerSnapshotByte * bytes);
+  const reserved = [directoryOf(target.location), config?.dataDir ?? "", config?.walDir ?? ""].filter(
+    Boolean,
+  );
+
+  const reasonToReject = async (dir: string) => {
+    if (!(await exists(dir))) return `${dir} does not exist`;
+    for (const other of reserved) {
+      const isInside = isWithin(await resolveLinks(dir), await resolveLinks(other));
+      if (isInside) return `${dir} is inside ${other}, which a drill must not change`;
+    }
+    if (given === "" && (await isInMemory(dir))) return `${dir} is in memory`;
+
+    const freeBytes = await freeOnDisk(dir);
+    return freeBytes < neededBytes ? describeShortage(dir, neededBytes, freeBytes) : undefined;
+  };
+
+  const reasons: string[] = [];
+  for (const dir of new Set(given === "" ? [tmpdir(), "/var/tmp"] : [given])) {
+    const reason = await reasonToReject(dir);
+    if (reason === undefined) return dir;
+    reasons.push(reason);
+  }
+  throw new Error(`no directory for the drill: ${reasons.join("; ")}. Specify another with --temp-dir`);
+}
+
+function restoreInto(
+  dataDir: string,
+  { metered, catalog, goal, timeline }: Drill & { readonly metered: MeteredTarget },
+  logger: Logger,
+): Promise<Restored> {
+  const source = { target: metered, catalog, goal, timeline, bumpRevision: 0 };
+  // No server starts on the result, so the member is arbitrary.
+  const initialCluster = new Map([["drill", ["http://localhost:2380"]]]);
+  const member = { dataDir, walDir: undefined, name: "drill", initialCluster, initialClusterToken: "drill" };
+  return restoreBackup({ ...source, ...member }, logger);
+}
+
+async function inspect(dataDir: string): Promise<DirReport> {
+  const locked = await lockStopped(dataDir, undefined, undefined);
+  return (await inspectDir(locked).finally(locked.release)).report;
+}
+
+/** A restore works around these, at the cost of time or of later recovery points. */
+function backupProblemsOf({ problem, plan, snapshot }: Restored): string[] {
+  const best = plan.snapshots[0]!;
+  return [
+    ...(problem === undefined ? [] : [`later changes could not be read: ${problem}`]),
+    ...(snapshot === best ? [] : [`${best.name} could not be read, so an earlier snapshot was used`]),
+  ];
+}
+
+/** Applies the conditions of automatic-restore.ts, except that no other cluster may be running. */
+async function checkAutomaticRestore(drill: Drill, restored: Restored, dataDir: string): Promise<Verdict> {
+  const { config, target, catalog } = drill;
+  const untested = (text: string) => ({ text, isProblem: false });
+  if (config === undefined) return untested("not tested without --config-file");
+  if (backupOnEmptyOf(config) !== "restore") return untested("not enabled in this configuration");
+
+  const overridesConfig =
+    target.location !== config.backupTo || drill.keyFile !== config.backupKeyFile || drill.allowsPlaintext;
+  if (overridesConfig) return untested("not tested with --from, --key-file or --allow-plaintext");
+
+  try {
+    const plan = planAutomaticRestore(
+      catalog,
+      target.location,
+      tokenDigest("backup", config.initialClusterToken),
+    );
+    const isSamePoint =
+      plan.history.tip === restored.plan.history.tip && plan.window.to.index === restored.point.index;
+    if (!isSamePoint)
+      return untested(`would choose revision ${plan.window.to.revision}, which was not tested`);
+
+    await checkPermit(target, await storeOf(dataDir), config.enableAuthorization);
+    return { text: "would succeed", isProblem: false };
+  } catch (error) {
+    return { text: `would fail: ${messageOf(error)}`, isProblem: true };
+  }
+}
