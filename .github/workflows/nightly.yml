@@ -19,6 +19,7 @@ jobs:
         include:
           - suite: admission
           - suite: backup
+            apt: rclone fuse3
           - suite: browser
             apt: libnss3-tools postgresql
           - suite: capacity --limits 64,128

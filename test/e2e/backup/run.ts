@@ -19,6 +19,7 @@ import { type FaultyTarget, openFaultyTarget, type TargetKind, targetKinds } fro
 import { History } from "./history.ts";
 import { checkLargeUpload } from "./large-upload.ts";
 import { Nemesis } from "./nemesis.ts";
+import { checkRcloneMount } from "./rclone.ts";
 import { listBackups, Restores } from "./restores.ts";
 import { restrictedBucket, restrictedDir } from "./restricted-targets.ts";
 import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
@@ -26,7 +27,7 @@ import { checkScale } from "./scale.ts";
 import { Writers } from "./writers.ts";
 
 const parts = [
-  ...["folder", "disk", "s3", "localstack", "s3-settings"],
+  ...["folder", "disk", "s3", "localstack", "s3-settings", "rclone"],
   ...["encryption", "large-upload", "scale", "auto-dir", "auto-s3"],
 ];
 const { options, binary, dir } = setUpSuite(
@@ -44,7 +45,7 @@ const { options, binary, dir } = setUpSuite(
   },
   `  --members N     number of members (default 3)
   --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings, encryption, large-upload, scale,
-                  auto-dir and auto-s3 (automatic restore)
+                  auto-dir and auto-s3 (automatic restore), rclone
   --run REGEX     only checks whose name matches
   --mebibytes N   the size of the store for "large-upload" (default 1024)
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
@@ -71,6 +72,14 @@ if (unknown !== undefined)
 if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
 if (selected.includes("s3-settings")) await checkClientSettings(report, binary, join(dir, "s3-settings"));
 if (selected.includes("encryption")) await checkEncryption(report, binary, join(dir, "encryption"));
+if (selected.includes("rclone")) {
+  const check = () => checkRcloneMount(binary, join(dir, "rclone"));
+  await report.check(
+    "a backup to `rclone mount` continues after a restart, and passes a drill",
+    check,
+    300_000,
+  );
+}
 if (selected.includes("large-upload")) {
   const check = () =>
     process.platform === "linux"
