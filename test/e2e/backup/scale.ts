@@ -1,13 +1,19 @@
-/** A server backs up to a directory that already holds a large history, half of which has expired. Prints times and peak memory. */
+/** A server continues a large history of its own, half of which has expired. Prints times and peak memory. */
 import assert from "node:assert/strict";
-import { existsSync, linkSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatName, type RecoveryPoint, timelineId } from "../../../src/backup/names.ts";
-import { encodeTimelineFile, type TimelineLink } from "../../../src/backup/timeline-file.ts";
+import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
+import { formatName, isTimelineId, type RecoveryPoint, timelineId } from "../../../src/backup/names.ts";
+import {
+  encodeTimelineFile,
+  readTimelineFile,
+  type TimelineLink,
+} from "../../../src/backup/timeline-file.ts";
 import type { RaftIndex, Revision } from "../../../src/lib/ids.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
+import { listBackups } from "./restores.ts";
 
 export interface ScaleOptions {
   readonly binary: string;
@@ -24,9 +30,11 @@ const timeoutMs = 3_600_000;
 /** The synthetic history's revisions start here, so that they do not overlap the server's. */
 const firstRevision = 1000;
 
-/** Creates names only: all files are hard links to a few empty ones. Returns the name of a file that is among the last to expire. */
-function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptions): string {
-  const spanMs = (files / filesPerDay) * dayMs;
+const spanMsOf = (files: number): number => (files / filesPerDay) * dayMs;
+
+/** Creates names only: all files are hard links to a few empty ones. `expiring` is the name of a file that is among the last to expire. */
+function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptions) {
+  const spanMs = spanMsOf(files);
   const startMs = Date.now() - spanMs;
   const settings = { retentionMs: spanMs / 2, snapshotIntervalMs: dayMs };
   let [timeline, source, expiring] = ["", "", ""];
@@ -51,7 +59,28 @@ function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptio
     linkSync(source, join(target, name));
     if (at < files / 2 - 2 * filesPerDay) expiring = name;
   }
-  return expiring;
+  const end: TimelineLink = { timeline, index: files as RaftIndex };
+  return { expiring, end };
+}
+
+/** Lets the server upload its first timeline, whose indexes are above those of the synthetic history. Returns its ID. */
+async function startOwnHistory({ binary, dir }: ScaleOptions, target: string): Promise<string> {
+  const server = { binary, dir: join(dir, "server") };
+  await (await ServerProcess.ready(server)).stop();
+
+  // A forced start raises the index.
+  const flags = ["--force-new-cluster", `--backup-to=${target}`, "--backup-delay=1s"];
+  const forced = await ServerProcess.ready({ ...server, flags });
+  const hasSnapshot = async () => (await listBackups(binary, target)).windows.length > 0;
+  await eventually("there is a backup", hasSnapshot, { intervalMs: 500 }).finally(() => forced.stop());
+  return readdirSync(target).find(isTimelineId)!;
+}
+
+/** A server applies retention only to its own history, so the synthetic one becomes its ancestor. */
+async function attach(target: string, timeline: string, parent: TimelineLink): Promise<void> {
+  const info = await readTimelineFile(new DirectoryTarget(target), timeline);
+  const path = join(target, formatName({ kind: "metadata", timeline }));
+  writeFileSync(path, encodeTimelineFile({ ...info, parent, followsGap: true }));
 }
 
 const seconds = (sinceMs: number): string => `${((performance.now() - sinceMs) / 1000).toFixed(1)} s`;
@@ -83,7 +112,9 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
   const { binary, dir, files } = options;
   const target = join(dir, "target");
   mkdirSync(target, { recursive: true });
-  const expiring = createHistory(target, options);
+  const own = await startOwnHistory(options, target);
+  const { expiring, end } = createHistory(target, options);
+  await attach(target, own, end);
   assert.notEqual(expiring, "", "--files is too small for anything to expire");
   const listed = await measureUtl(binary, "backups", "--from", target);
   assert.match(listed, new RegExp(`revisions ${firstRevision} to ${firstRevision + files - 1},`));
@@ -91,8 +122,7 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
   const flags = [
     `--backup-to=${target}`,
     "--backup-delay=1s",
-    "--backup-retention=1h",
-    "--backup-on-empty=ignore",
+    `--backup-retention=${Math.round(spanMsOf(files) / 2)}ms`,
   ];
   const server = await ServerProcess.ready({ binary, dir: join(dir, "server"), flags });
   const metrics = async () => (await fetch(`${server.url}/metrics`)).text();
@@ -115,6 +145,6 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
     await server.stop();
   }
   assert.ok(lagMsMax < 10_000, "an upload waited for retention");
-  const goal = ["--to-revision", String(Math.min(revision, firstRevision - 1))];
+  const goal = ["--to-revision", String(revision)];
   await measureUtl(binary, "restore", "--from", target, "--data-dir", join(dir, "restored"), ...goal);
 }
