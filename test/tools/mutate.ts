@@ -133,8 +133,11 @@ function report(path: string, { source, mutants }: MutatedFile): number {
 
   const explained = mutants.filter(({ status }) => status === "Ignored").length;
   const tested = mutants.length - explained;
+  const detected = tested - survivors.length;
+  // On a busy host, a survivor can exceed Stryker's time limit and count as detected.
+  const timeouts = mutants.filter(({ status }) => status === "Timeout").length;
   console.log(
-    `${path}: ${tested - survivors.length} of ${tested} mutants detected, ${explained} more explained`,
+    `${path}: ${detected} of ${tested} mutants detected (${timeouts} by a timeout), ${explained} more explained`,
   );
   return survivors.length;
 }
