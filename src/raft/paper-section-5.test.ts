@@ -163,6 +163,18 @@ describe("5.2 leader election", () => {
     assert.deepEqual(requestVote(2), [[2n, false]]);
   });
 
+  it("a member that follows a leader supports no other candidate of that term, even if it has not voted", () => {
+    const cluster = new Cluster({ size: 3, config: plain });
+    cluster.node(1).step(message({ type: MessageType.heartbeat, from: 2, to: 1, term: 5 }));
+    for (const type of [MessageType.preVote, MessageType.vote])
+      cluster.node(1).step(message({ type, from: 3, to: 1, term: 5 }));
+    cluster.work(1);
+    assert.deepEqual(
+      cluster.take(({ to }) => to === 3n).map(({ reject }) => reject),
+      [true, true],
+    );
+  });
+
   it("a vote survives a crash", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.node(1).step(message({ type: MessageType.vote, from: 2, to: 1, term: 5 }));

@@ -105,6 +105,12 @@ describe("RaftLog", () => {
     assert.equal(log.stable, 2);
   });
 
+  it("does not append its last entry again when the leader repeats it", () => {
+    const log = logOf([1, 1]);
+    assert.equal(log.appendFromLeader(1, [entry(2, 1)]), 2);
+    assert.equal(log.last, 2);
+  });
+
   it("never overwrites committed entries or lowers the commit index", () => {
     const log = logOf([1, 1, 1], { commit: 2 });
     assert.throws(() => log.appendFromLeader(1, [entry(2, 2)]), /conflicts with a committed entry/);
