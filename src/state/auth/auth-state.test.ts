@@ -2,13 +2,24 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type KeyPermission, PermissionType } from "../../codec/auth-row.ts";
 import { errors } from "../../codec/errors/table.ts";
-import type { TxnRequest } from "../../codec/kv.ts";
+import type { RequestOp, TxnRequest } from "../../codec/kv.ts";
 import { emptyPutRequest } from "../../codec/put.ts";
 import { emptyRangeRequest } from "../../codec/range.ts";
+import { noLease } from "../../lib/ids.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { AuthState, authBuckets, firstAuthRevision } from "./auth-state.ts";
 import type { Caller } from "./caller.ts";
-import { checkAdmin, checkDeleteRange, checkPut, checkRange, checkTxn, checkUser } from "./permission.ts";
+import {
+  checkAdmin,
+  checkDeleteRange,
+  checkPut,
+  checkRange,
+  checkTxn,
+  checkUser,
+  isAdmin,
+  leasesOfPuts,
+  mayRead,
+} from "./permission.ts";
 import { addRole, deleteRole, grantPermission, permissionsOf, revokePermission } from "./roles.ts";
 import { disableAuth, enableAuth } from "./switch.ts";
 import { addUser, changePassword, deleteUser, grantRole, revokeRole } from "./users.ts";
@@ -203,6 +214,40 @@ describe("permission checks", () => {
     addRole(state, "new");
     throwsEtcd(() => checkRange(state, before, bytes("a"), none), errors.authOldRevision);
     checkAdmin(state, before);
+  });
+
+  it("treat neither an anonymous caller nor one without an auth revision as root", () => {
+    const { state, as } = enabled();
+    assert.equal(isAdmin(state, undefined), false);
+    const unauthenticated = { username: "root", authRevision: 0 };
+    throwsEtcd(() => checkRange(state, unauthenticated, bytes("a"), none), errors.userEmpty);
+    checkUser(state, as("eve"));
+  });
+
+  it("let an open stream read what the user's current roles permit", () => {
+    const { state, as } = enabled();
+    const [root, eve] = [as("root"), as("eve")];
+    grantPermission(state, "some", { type: PermissionType.read, key: bytes("r"), rangeEnd: none });
+    grantPermission(state, "some", { type: PermissionType.write, key: bytes("w"), rangeEnd: none });
+    assert.equal(mayRead(state, root, bytes("w"), all), true);
+    assert.equal(mayRead(state, eve, bytes("r"), none), true);
+    assert.equal(mayRead(state, eve, bytes("r"), all), false);
+    assert.equal(mayRead(state, eve, bytes("w"), none), false);
+
+    deleteUser(state, "eve");
+    assert.equal(mayRead(state, eve, bytes("r"), none), false);
+  });
+
+  it("find the lease of every put in both branches of nested transactions", () => {
+    const write = (lease: bigint): RequestOp => ({ kind: "put", put: put("a", { lease }) });
+    const read: RequestOp = { kind: "range", range: emptyRangeRequest() };
+    const inner = { compare: [], success: [write(3n)], failure: [write(4n), write(noLease)] };
+    const outer: TxnRequest = {
+      compare: [],
+      success: [read, write(1n)],
+      failure: [write(2n), { kind: "txn", txn: inner }],
+    };
+    assert.deepEqual([...leasesOfPuts(outer)], [1n, 2n, 3n, 4n]);
   });
 
   it("reflect role changes immediately", () => {
