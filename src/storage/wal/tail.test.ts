@@ -95,8 +95,11 @@ describe("a frame that lacks its first sector and is followed by another", () =>
     await assertCorrupt(log.open(), /followed by a valid frame/);
   });
 
-  it("is removed as a torn write if syncing was disabled", async () => {
-    const log = await changedLog(1, zeroFirstSector, { sync: false });
-    assert.equal((await log.open()).lastIndex, 0);
+  it("is removed as a torn write if syncing was disabled, also if the file ends within the other's header", async () => {
+    const zeroAndTrim: Change = (content, frame) => zeroFirstSector(content, frame).slice(0, frame.end + 16);
+    for (const change of [zeroFirstSector, zeroAndTrim]) {
+      const log = await changedLog(1, change, { sync: false });
+      assert.equal((await log.open()).lastIndex, 0);
+    }
   });
 });
