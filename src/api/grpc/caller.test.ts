@@ -6,7 +6,15 @@ import type { Caller } from "../../state/auth/caller.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import type { ProposalDone } from "../../state/requests/request-kind.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import { type AuthSource, asCaller, callerOf, pinStreamStart, proposeFor, withCaller } from "./caller.ts";
+import {
+  type AuthSource,
+  asCaller,
+  callerOf,
+  checkNotStale,
+  pinStreamStart,
+  proposeFor,
+  withCaller,
+} from "./caller.ts";
 
 /** A server whose auth revision advances before each of the first `changes` requests is applied. */
 function changing(changes: number, tokenRevision: "now" | "then" = "now") {
@@ -78,6 +86,13 @@ describe("a request that races with a change of users or roles", () => {
     assert.deepEqual(atOnce.revisions(), [5, 6, 7]);
   });
 
+  it("does not return what it has read under the old roles", () => {
+    const { server } = changing(0);
+    checkNotStale(server, undefined);
+    checkNotStale(server, { username: "alice", authRevision: 5 });
+    assert.throws(() => checkNotStale(server, { username: "alice", authRevision: 4 }), isOld);
+  });
+
   it("passes other errors through", async () => {
     const { server } = changing(0);
     const work = () => Promise.reject(errors.permissionDenied());
@@ -90,5 +105,18 @@ describe("an internal stream", () => {
     const { server } = changing(0);
     const stream = pinStreamStart(server, { ...call(), actsFor: "bob" });
     assert.deepEqual(callerOf(server, stream), { username: "bob", authRevision: 5 });
+  });
+});
+
+describe("a client certificate", () => {
+  it("identifies the caller, unless a gateway presents it for its own clients", () => {
+    const identify = ({ commonName }: { commonName?: string }) =>
+      commonName === undefined ? undefined : { username: commonName, authRevision: 5 };
+    const server = { auth: { enabled: true, identify } } as unknown as AuthSource;
+    const callWith = (...metadata: [string, string][]) =>
+      ({ metadata: new Map(metadata), peer: { certificateCommonName: "root" } }) as unknown as GrpcCall;
+
+    assert.deepEqual(callerOf(server, callWith()), { username: "root", authRevision: 5 });
+    assert.equal(callerOf(server, callWith(["grpcgateway-accept", "*/*"])), undefined);
   });
 });
