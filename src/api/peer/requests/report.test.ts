@@ -97,7 +97,7 @@ describe("status requests to a peer", () => {
     const member = { ...memberAt(1, url), clientUrls: ["http://a:2379"] };
     await assert.rejects(
       requestMaintenance(member, task, { clusterId: 1n as ClusterId }, requestOptions),
-      /a runs etcd .* etcdctl --endpoints=http:\/\/a:2379 defrag$/,
+      /a runs etcd, .* etcdctl --endpoints=http:\/\/a:2379 defrag$/,
     );
     etcd.closeAllConnections();
     await new Promise((resolve) => etcd.close(resolve));
