@@ -129,8 +129,8 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# What an empty member does beside a backup. Default: restore with 'auto', wait for a single member, else ignore. An
-# explicit 'ignore' also serves stale data. (etclite only)
+# What an empty member does; ignore also keeps stale data. Default: restore with 'auto', wait for a single member,
+# else ignore. (etclite only)
 backup-on-empty: 'default'
 
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)

@@ -17,7 +17,7 @@ export const backupOptions = {
   backupOnEmpty: choice("backup-on-empty", ["default", "restore", "wait", "ignore"], {
     default: "default",
     isExtension: true,
-    help: "What an empty member does beside a backup. Default: restore with 'auto', wait for a single member, else ignore. An explicit 'ignore' also serves stale data.",
+    help: "What an empty member does; ignore also keeps stale data. Default: restore with 'auto', wait for a single member, else ignore.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,
