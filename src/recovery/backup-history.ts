@@ -14,7 +14,7 @@ import type { MemberHooks } from "./host.ts";
 interface BackedUpMember {
   readonly config: Config;
   readonly target: BackupTarget;
-  readonly server: Pick<EtcdServer, "cluster" | "store">;
+  readonly server: Pick<EtcdServer, "cluster" | "store" | "leaseEnds">;
   readonly hooks: MemberHooks;
 }
 
@@ -41,7 +41,8 @@ export function backupHistoryOf({
     const comparison = await compareBeforeUpload({ config, target, history }, data);
 
     const isSoleVoter = cluster.voters().length === 1;
-    const epoch = await hooks.beforeUpload({ history, comparison, revision, isSoleVoter });
+    const { leaseEnds } = server;
+    const epoch = await hooks.beforeUpload({ history, comparison, revision, leaseEnds, isSoleVoter });
     if (epoch !== undefined) {
       const checkpoint = encodeCheckpoint({ target: (await readCheckpoint(config)).target, epoch });
       await replaceFile(nodeDisk, memberDir, names.checkpoint, checkpoint);

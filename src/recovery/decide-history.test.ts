@@ -214,7 +214,14 @@ describe("decide, before the first upload of a member that is not in sync", () =
   const warning = { kind: "forked", reason };
 
   function stepOf(changes: Partial<PendingUpload>, revision = changes.revision ?? 100) {
-    const upload = { history: uncompared, comparison: ahead, revision: 100, isSoleVoter: true, ...changes };
+    const upload = {
+      history: uncompared,
+      comparison: ahead,
+      revision: 100,
+      leaseEnds: 0,
+      isSoleVoter: true,
+      ...changes,
+    };
     return decide(factsOf(serving({ data: soleVoter, upload, revision })));
   }
 
@@ -225,6 +232,16 @@ describe("decide, before the first upload of a member that is not in sync", () =
   it("stops a stale sole voter that has accepted no write", () => {
     const next = { state: "closed" };
     assert.deepEqual(stepOf({}), { action: "close", next, history: { ...behind, epoch: undefined } });
+  });
+
+  it("does not count the end of a lease as a write", () => {
+    const history = { ...behind, epoch: undefined, since: { ...since, idleRevision: 102 } };
+    assert.deepEqual(stepOf({ revision: 102, leaseEnds: 2 }), {
+      action: "close",
+      next: { state: "closed" },
+      history,
+    });
+    assert.deepEqual(stepOf({ revision: 103, leaseEnds: 2 }), stepOf({ revision: 101 }));
   });
 
   it("restarts a sole voter that has writes of its own above the backup, even if they follow the comparison", () => {

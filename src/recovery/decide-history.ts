@@ -144,10 +144,11 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   const epoch = history.epoch && { id: history.epoch.id, replaces: replaced.map(({ end }) => end) };
   if (staleness === undefined) return { action: "upload", epoch };
 
-  const { since } = history;
-  const isIdle = since !== undefined && revision <= since.idleRevision;
+  // The end of a lease is not a write that could be lost: in the backup, that lease ends too.
+  const isIdle = history.since !== undefined && revision - upload.leaseEnds <= history.since.idleRevision;
   if (isSoleVoter && isIdle) {
     // The next start waits or keeps the data, as if the backup had responded in time.
+    const since = { ...history.since, idleRevision: revision };
     const verdict = { kind: "behind", since, epoch: history.epoch, staleness, isSoleVoter } as const;
     return { action: "close", next: { state: "closed" }, history: verdict };
   }

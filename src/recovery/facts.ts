@@ -87,6 +87,8 @@ export interface PendingUpload {
   readonly comparison: Comparison;
   /** The member's revision in the comparison. */
   readonly revision: number;
+  /** How many of the revisions since the start are the ends of leases. */
+  readonly leaseEnds: number;
   readonly isSoleVoter: boolean;
 }
 

@@ -27,6 +27,7 @@ import type { Cluster } from "../state/membership/cluster.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { MvccStore } from "../state/mvcc/store.ts";
 import type { WatchHub } from "../state/mvcc/watch/watch-hub.ts";
+import { leaseRevoke } from "../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../state/requests/request-kind.ts";
 import { StateMachine, type StateObserver } from "../state/state-machine.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
@@ -99,6 +100,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #clusterVersions: ClusterVersions;
   readonly #caughtUp = Promise.withResolvers<void>();
   readonly #removal = Promise.withResolvers<void>();
+  #leaseEnds = 0;
   #isLearner = false;
   #hasFailed = false;
   #isStopping = false;
@@ -298,6 +300,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     });
   }
 
+  /** The number of revisions that this member has caused, since its start, by revoking a lease or letting it expire. */
+  get leaseEnds(): number {
+    return this.#leaseEnds;
+  }
+
   /** @see ReplicatedLog.readIndex */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
     const error = this.corruption.applyError;
@@ -460,6 +467,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     result: unknown,
   ): void {
     if (request === undefined) return;
+    if (!error && request.kind === leaseRevoke && (result as readonly string[]).length > 0) this.#leaseEnds++;
     this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
       this.machine.isPermitted(proposed),
     );

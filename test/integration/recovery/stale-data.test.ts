@@ -103,6 +103,25 @@ describe("a member whose backup has later writes", () => {
     await assert.rejects(etcd.client.kv.put("after", "", { timeoutMs: 1_000 }), { cause });
   });
 
+  it("also stops if a lease has ended meanwhile", slow, async () => {
+    const site = new Site(root);
+    {
+      await using etcd = await site.start();
+      const lease = await etcd.client.lease.grant(3);
+      await site.uploaded(await etcd.client.kv.put("leased", "", { lease }));
+    }
+    const rollBack = site.saveImage();
+    await site.write(["late", "later"]);
+    rollBack();
+
+    const mount = site.unmountBackup();
+    const fatal = Promise.withResolvers<Error>();
+    await using etcd = await site.start({ onFatal: fatal.resolve });
+    await eventually("the lease expires", async () => (await keysOf(etcd)).length === 0);
+    mount();
+    assert.match((await fatal.promise).message, /utl keep-data/);
+  });
+
   it(
     "restarts above the backup if it has accepted a write, and keeps its endpoint, client and watch",
     slow,
