@@ -279,6 +279,8 @@ export const failures: Readonly<Record<string, Scenario>> = {
     rmSync(solo.dataDir, { recursive: true });
     pair.forfeitWrites(backedUpMs);
     await pair.cluster.startMember(stale, "new", { "force-new-cluster": true });
+    await stale.server!.logged(/to-take-the-backup/);
+    await pair.runPrinted(/"to-take-the-backup":"run `etclite (.*?)`/.exec(stale.server!.log())![1]!);
     await pair.untilWritten();
     await pair.cluster.startMember(solo);
     await pair.untilRedundant();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
-import { type ExecResult, exec } from "../../framework/exec.ts";
+import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
 import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { type TestWitness, untilRedundant, witnessMetric } from "./test-witness.ts";
@@ -132,6 +132,11 @@ export class Pair {
       env: cleanEnvironment(),
     });
     return { ...result, output: result.stdout + result.stderr };
+  }
+
+  /** Runs the binary with `args` from a member's log, which are quoted for a shell. @throws Error if it fails. */
+  async runPrinted(args: string): Promise<void> {
+    await mustExec("sh", ["-c", `"$0" ${args}`, this.#binary], { env: cleanEnvironment() });
   }
 
   async close(): Promise<void> {
