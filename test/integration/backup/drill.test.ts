@@ -90,7 +90,10 @@ describe("utl drill", () => {
     const latest = await drill(configWith());
     assert.match(
       latest,
-      new RegExp(`^recovery point: \\S+Z, revision ${revision} .*\\nkeys: 3\\nrestore: [\\d.]+ s`, "m"),
+      new RegExp(
+        `^recovery point: \\S+Z, revision ${revision} .*\\nwritten by: default.*\\nkeys: 3\\nrestore: [\\d.]+ s`,
+        "m",
+      ),
     );
     assert.match(latest, /^automatic restore: would succeed\nthe drill has passed$/m);
 

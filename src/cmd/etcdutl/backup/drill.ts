@@ -17,6 +17,7 @@ import { snapshotSize } from "../../../backup/restore/fetch-snapshot.ts";
 import { MeteredTarget } from "../../../backup/restore/metered-target.ts";
 import { type Restored, restoreBackup } from "../../../backup/restore/restore-backup.ts";
 import { directoryOf } from "../../../backup/target-identity.ts";
+import { describeWriter } from "../../../backup/timeline-file.ts";
 import { backupOnEmptyOf } from "../../../config/bootstrap.ts";
 import type { Config } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
@@ -72,8 +73,10 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
       const { store, problems } = await inspect(dataDir);
       const automatic = await checkAutomaticRestore(settings, restored, dataDir);
       const { point, plan } = restored;
+      const writer = plan.history.tip.info;
       const lines = [
         `recovery point: ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id})`,
+        `written by: ${writer === undefined ? "unknown" : describeWriter(writer)}`,
         `keys: ${store?.keys ?? "unknown"}`,
         `restore: ${seconds} s, ${humanBytes(metered.bytes)} read`,
         `automatic restore: ${automatic.text}`,

@@ -74,7 +74,8 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
     workDir: "clone",
     expected: {
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
-      "the drill passes": /^recovery point: .*\nkeys: 0\n[\s\S]*^the drill has passed$/m,
+      "the drill passes":
+        /^recovery point: .*\nwritten by: default on .*\nkeys: 0\n[\s\S]*^the drill has passed$/m,
       "the history of a key shows its deletion": /^ +4 .* deleted$/m,
       "the preceding revision is restored":
         /, revision 3 [\s\S]*^First change not restored, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
