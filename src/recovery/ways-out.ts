@@ -7,6 +7,8 @@ import type { Member } from "../state/membership/member.ts";
 /** Log fields, each of which describes one way out. */
 export type WaysOut = Readonly<Record<string, string>>;
 
+const moveTimeline = "stop that server, move the directory of the timeline out of the target, and restart";
+
 export function waysOutOfEmpty(config: Config): WaysOut {
   const command = restoreCommand(config, ownCluster(config));
   const action =
@@ -21,6 +23,7 @@ export function waysOutOfStale(config: Config): WaysOut {
   const rejoin = "run neither command, but move this member's data directory aside, and let it join them";
   return {
     ...(listsPeers && { "if-the-other-members-serve": rejoin }),
+    "if-a-test-server-wrote-that-timeline": moveTimeline,
     "to-keep-this-data": `run \`${keepCommand(config)}\``,
     "to-take-the-backup": `run \`${restoreCommand(config, ownCluster(config))} --replace\``,
   };
@@ -31,11 +34,14 @@ export function waysOutOfStaleCluster(config: Config, members: readonly Member[]
   const started = members.filter(({ name }) => name !== "");
   const cluster = started.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join();
   const others =
-    config.initialClusterState === "auto" ? "the others then rejoin it" : "then add the others again";
+    config.initialClusterState === "auto"
+      ? "the others then rejoin it"
+      : "then add the others again, with empty data directories";
   return {
     "if-a-member-is-down": "start it, because it may have those writes",
+    "if-a-test-server-wrote-that-timeline": moveTimeline,
     "to-keep-this-data": `stop the member with the highest Raft term and index, run \`${keepCommand(config)} --force-new-cluster\` for it, and start it; ${others}`,
-    "to-take-the-backup": `stop all members, run \`${restoreCommand(config, cluster)} --replace\` for each, and start them`,
+    "to-take-the-backup": `stop all members, run on each the command in its own log, here \`${restoreCommand(config, cluster)} --replace\`, and start them`,
   };
 }
 

@@ -164,7 +164,8 @@ function askBackup(
 }
 
 function describeBackup({ backup }: Facts, { isSoleVoter }: VoterData): string {
-  if (!isSoleVoter) return "the peers supply any later writes";
+  if (!isSoleVoter)
+    return "the peers supply any later writes; if only the backup has them, the cluster waits";
   if (backup.state === "disabled") return "no backup is configured";
   if (backup.state === "silent") return `the backup was not compared: ${backup.reason}`;
   return backup.state === "compared"
