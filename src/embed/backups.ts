@@ -25,6 +25,7 @@ import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import { memberDirOf, names } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { formatId } from "../state/membership/member.ts";
+import { checkpointRequest } from "../state/requests/lease/lease-checkpoint.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
@@ -144,6 +145,9 @@ async function startWriter(
       get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.log.term;
       },
+      get lacksLeader() {
+        return !server.hasLeader;
+      },
       get hasSplitBrain() {
         return server.log.witness?.hasSplitBrain === true;
       },
@@ -155,6 +159,7 @@ async function startWriter(
         return { index, term, revision };
       },
       isRejected: (index) => server.corruption.isRejected(index),
+      proposeNoOp: () => server.propose(checkpointRequest([])),
       openSnapshot: (reader) => server.maintenance.openSnapshot(reader),
       runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
     },

@@ -259,7 +259,7 @@ export class BackupWriter {
     // A peer that joined before a break was settled has the checkpoint of the replaced history.
     const replaced = this.#checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
     const texts = await this.#deps.peerCheckpoints();
-    this.#emptyPolls = texts.some(Boolean) ? 0 : this.#emptyPolls + 1;
+    this.#emptyPolls = texts.some(Boolean) || this.#deps.server.lacksLeader ? 0 : this.#emptyPolls + 1;
     const peers = texts
       .map(decodeCheckpoint)
       .filter(({ written }) => !replaced.includes(written?.timeline ?? ""));

@@ -31,12 +31,16 @@ export interface BackedUpServer {
   readonly isLeaderReady: boolean;
   /** Also true while `--enable-authorization` is about to enable it. */
   readonly isAuthEnabled: boolean;
+  /** The lack of a leader is a problem of its own, and says nothing about the backup. */
+  readonly lacksLeader?: boolean;
   /** Whether the peer has led at the same time, and so may have uploaded another history. */
   readonly hasSplitBrain?: boolean;
   /** Whether an applied entry had no effect because of local corruption. */
   readonly isRejected?: IsRejected;
   /** The last applied entry and the revision after it. */
   readonly applied: LogPosition & { readonly revision: Revision };
+  /** Proposes an entry that changes nothing, and ignores the result. */
+  proposeNoOp?(): void;
   /** Rejects with etcd's errors. */
   openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot>;
   /** Runs a long read cooperatively. */

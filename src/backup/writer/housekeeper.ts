@@ -5,7 +5,7 @@
 import type { Fault } from "../../lib/problems.ts";
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
 import type { Checkpoint } from "../checkpoint.ts";
-import type { History } from "../histories.ts";
+import { epochOf, type History, isReplacedBy } from "../histories.ts";
 import { runAhead } from "../read-files.ts";
 import { replacedHistories } from "../replaced-histories.ts";
 import { describeWriter } from "../timeline-file.ts";
@@ -165,6 +165,11 @@ export class Housekeeper {
 
     this.#logOtherHistories(catalog, own);
     if (own === undefined) return;
+
+    // A history that grows no longer counts as replaced. Otherwise an idle cluster would lose its backup to a test server.
+    const isReplaced = catalog.histories.some((other) => isReplacedBy(own, epochOf(other)));
+    if (snapshot && isReplaced) this.#deps.server.proposeNoOp?.();
+
     if (snapshot && !this.hasProblem) this.#logReplacedHistories(catalog);
 
     const verified = writer ? writer.monitor.verified?.name : this.#checkpoint().verified?.snapshot;
@@ -237,13 +242,15 @@ export class Housekeeper {
         writer: tip.info && describeWriter(tip.info),
       };
       const [revision, backupRevision] = [server.applied.revision, windows.at(-1)?.to.revision ?? 0];
+      // A later history may only have had its revision raised by a restore.
+      const isEarlier = tip.id < own.lineage[0]!.timeline.id;
       if (before !== undefined && endIndex > before) {
         metrics.otherWriters.inc();
         logger.warn(
           "another cluster writes its backup to this target; give each cluster its own target",
           fields,
         );
-      } else if (before === undefined && backupRevision >= 2 * revision) {
+      } else if (before === undefined && isEarlier && backupRevision >= 2 * revision) {
         logger.warn(
           "the backup has much more data than this server: if a disk was lost, stop the server and run `etclite utl restore`",
           { ...fields, "backup-revision": backupRevision, revision },

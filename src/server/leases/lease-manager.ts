@@ -6,7 +6,7 @@
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { encodeLeaseCheckpointRequest, encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
+import { encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -15,7 +15,7 @@ import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replic
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import type { Lessor } from "../../state/lease/lessor.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
-import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
+import { checkpointRequest } from "../../state/requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { Authentication } from "../auth/authentication.ts";
@@ -355,9 +355,3 @@ export class LeaseManager {
     proposer.proposeHere({ ...request, caller: auth.asRoot }, done);
   }
 }
-
-const checkpointRequest = (checkpoints: readonly LeaseCheckpoint[]): ProposedRequest => ({
-  kind: leaseCheckpoint,
-  request: checkpoints,
-  bytes: encodeLeaseCheckpointRequest(checkpoints),
-});

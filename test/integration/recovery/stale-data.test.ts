@@ -76,6 +76,23 @@ describe("a member whose backup has later writes", () => {
     await assert.rejects(site.start({ signal: cancel.signal, onLog }), /cancelled/);
   });
 
+  it("keeps its history current if it is idle while a drill uses its target", slow, async () => {
+    const site = new Site(root);
+    const early = await site.write(["early"]);
+    {
+      await using etcd = await site.start();
+      await site.uploaded(await etcd.client.kv.put("late", ""));
+      await site.drill(early);
+      await eventually(
+        "no history is replaced",
+        async () => !(await utl("backups", "--from", site.backupTo)).includes("Replaced:"),
+      );
+    }
+
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["early", "late"]);
+  });
+
   it("is not replaced by a drill that has used its target", slow, async () => {
     const site = new Site(root);
     const early = await site.write(["early"]);

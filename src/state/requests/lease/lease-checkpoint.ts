@@ -1,7 +1,11 @@
-import { decodeLeaseCheckpointRequest, type LeaseCheckpoint } from "../../../codec/lease.ts";
+import {
+  decodeLeaseCheckpointRequest,
+  encodeLeaseCheckpointRequest,
+  type LeaseCheckpoint,
+} from "../../../codec/lease.ts";
 import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
-import { addsNothing, type RequestKind, untraced } from "../request-kind.ts";
+import { addsNothing, type ProposedRequest, type RequestKind, untraced } from "../request-kind.ts";
 
 /** Replicates the remaining TTLs of leases, so that the next leader does not reset them to the full TTL. */
 export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
@@ -19,3 +23,9 @@ export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
   describe: describesNothing,
   ...untraced,
 };
+
+export const checkpointRequest = (checkpoints: readonly LeaseCheckpoint[]): ProposedRequest => ({
+  kind: leaseCheckpoint,
+  request: checkpoints,
+  bytes: encodeLeaseCheckpointRequest(checkpoints),
+});
