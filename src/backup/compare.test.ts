@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { inSync, newEpoch, type Staleness } from "../server/datadir/history-state.ts";
 import { readCatalog } from "./catalog.ts";
-import { compareWithBackup, type LocalHistory } from "./compare.ts";
+import { compareWithBackup, endOf, type LocalHistory, relatedHistories, revisionOf } from "./compare.ts";
+import type { History } from "./histories.ts";
+import { formatName } from "./names.ts";
 import { link, TestBackup } from "./testing/test-backup.ts";
 
 const ours = { memberName: "a", tokenDigest: "ours" };
@@ -118,5 +120,159 @@ describe("compareWithBackup", () => {
     assert.equal(await verdict(backup, 5, local), "current");
     backup.timeline({ ...ours, epoch: { id: "second", replaces: [link(last, 30)] } }, "snapshot 1000");
     assert.equal(await verdict(backup, 5, local), "needs 1000");
+  });
+});
+
+/** The complete result, with each history named by its last index. */
+async function compared(backup: TestBackup, index: number, local: Partial<LocalHistory> = {}) {
+  const data = { site, checkpoint: {}, state: inSync, index, revision: 10 * index, ...local };
+  const { staleness, own, related } = compareWithBackup(await backup.histories(), data);
+  return { staleness, own: endsOf(own), related: endsOf(related) };
+}
+
+const endsOf = (histories: readonly History[]): number[] =>
+  histories.map((history) => endOf(history).index).sort((a, b) => a - b);
+
+function corruptMetadata({ target }: TestBackup, timeline: string): void {
+  target.files.set(formatName({ kind: "metadata", timeline }), Uint8Array.of(0));
+}
+
+describe("the proof that data is stale", () => {
+  it("is a later entry or a later revision", async () => {
+    const { backup, last } = withHistory();
+    const checkpoint = { written: link(last, 30) };
+    assert.equal(await verdict(backup, 29, { checkpoint, revision: 300 }), "needs 30");
+    assert.equal(await verdict(backup, 30, { checkpoint, revision: 299 }), "needs 30");
+  });
+
+  it("is never a replaced history", async () => {
+    const { backup, first, last } = withHistory();
+    const epoch = { id: "second", replaces: [link(last, 30)] };
+    const sibling = backup.timeline({ ...ours, epoch, parent: link(first, 20), log: "b" }, "entries 21-25");
+    assert.equal(await verdict(backup, 25), "current");
+    assert.equal(await verdict(backup, 25, { checkpoint: { written: link(first, 20) } }), "current");
+    assert.equal(await verdict(backup, 24, { checkpoint: { written: link(sibling, 22) } }), "needs 25");
+  });
+
+  it("is a replacement only if no history of the data is left", async () => {
+    const { backup, first, last } = withHistory();
+    const far = backup.timeline(
+      { ...ours, parent: link(first, 20), log: "b" },
+      "entries 21-22",
+      "snapshot 900000000",
+    );
+    const checkpoint = { written: link(first, 20), epoch: { id: "own", replaces: [link(last, 30)] } };
+    backup.timeline({ epoch: { id: "drill", replaces: [link(far, 900_000_000)] } }, "snapshot 5");
+
+    // The data is far above only one of its two histories.
+    assert.equal(await verdict(backup, 100_000_000, { checkpoint }), "replaced");
+  });
+
+  it("is, for a forced start, another history with the same revision", async () => {
+    const { backup, last } = withHistory();
+    backup.timeline(ours, "snapshot 30");
+    const local = { checkpoint: { written: link(last, 30) }, forcedRevision: 300 };
+    assert.match((await compared(backup, 30, local)).staleness!.reason, /is another history of this cluster/);
+  });
+
+  it("takes the current position once the member's own break is in the backup", async () => {
+    const backup = new TestBackup();
+    backup.timeline({ ...ours, epoch: { id: "break", replaces: [] } }, "snapshot 1020");
+    const since = { index: 20, revision: 200, idleRevision: 10_200 };
+    const stateOf = (isChosen: boolean) =>
+      ({ kind: "uncompared", since, epoch: { id: "break", isChosen, backupRevision: 0 } }) as const;
+    assert.equal(await verdict(backup, 1020, { state: stateOf(false) }), "current");
+
+    // Two copies of chosen data share an epoch, so that history may be the other copy's.
+    assert.equal(await verdict(backup, 1020, { state: stateOf(true) }), "needs 1020");
+  });
+
+  it("names the timeline, both positions, and the highest revision to rise above", async () => {
+    const { backup, last } = withHistory();
+    const checkpoint = { written: link(last, 25) };
+    assert.match((await compared(backup, 25)).staleness!.reason, /is later than this data, and may belong/);
+
+    const other = backup.timeline(ours, "snapshot 40");
+    const reason = `timeline ${last} (a) continues this data: it reaches revision 300 (entry 30), and this data revision 250 (entry 25)`;
+    const expected = { reason, backupRevision: 400, requiredIndex: 30 };
+    assert.deepEqual((await compared(backup, 25, { checkpoint })).staleness, expected);
+
+    const state = { kind: "uncompared", since: { index: 25, revision: 250, idleRevision: 260 } } as const;
+    assert.equal((await compared(backup, 26, { checkpoint, state })).staleness!.reason, reason);
+    assert.equal(
+      (await compared(backup, 27, { checkpoint, state })).staleness!.reason,
+      `${reason}, after which it has accepted writes of its own up to revision 270`,
+    );
+
+    backup.timeline({ epoch: { id: "drill", replaces: [link(last, 30), link(other, 40)] } }, "snapshot 50");
+    assert.match(
+      (await compared(backup, 25, { checkpoint })).staleness!.reason,
+      /has replaced the history of this data/,
+    );
+  });
+
+  it("tolerates timelines with corrupt metadata, and without a recovery point", async () => {
+    const backup = new TestBackup();
+    const [own, other] = [backup.timeline(ours, "snapshot 30"), backup.timeline(ours, "snapshot 20")];
+    for (const timeline of [own, other]) corruptMetadata(backup, timeline);
+    const checkpoint = { written: link(own, 25), epoch: { id: "own", replaces: [link(other, 10)] } };
+
+    const { staleness } = await compared(backup, 25, { checkpoint });
+    assert.ok(staleness!.reason.startsWith(`timeline ${own} continues`), staleness!.reason);
+    assert.equal(await verdict(backup, 25), "current");
+    assert.equal(revisionOf({ ...(await backup.histories())[0]!, snapshots: [], segments: [] }), 0);
+  });
+});
+
+describe("the histories of a member", () => {
+  it("are identified by the cluster ID only without a checkpoint", async () => {
+    const { backup } = withHistory();
+    const ownWith = async (checkpoint: LocalHistory["checkpoint"]) =>
+      (await compared(backup, 30, { checkpoint, uniqueClusterId: "1" })).own;
+    assert.deepEqual(await ownWith({}), [30]);
+    assert.deepEqual(await ownWith({ written: link("expired", 5) }), []);
+    assert.deepEqual(await ownWith({ epoch: { id: "expired", replaces: [] } }), []);
+  });
+
+  it("do not include a copy's child of the timeline that the member still writes", async () => {
+    const backup = new TestBackup();
+    const own = backup.timeline(ours, "snapshot 10", "entries 11-20", "entries 21-30");
+    backup.timeline({ ...ours, parent: link(own, 20), log: "b" }, "entries 21-40");
+    assert.deepEqual(await compared(backup, 30, { checkpoint: { written: link(own, 30) } }), {
+      staleness: undefined,
+      own: [30],
+      related: [30, 40],
+    });
+  });
+
+  it("are related to the history that the data came from, whoever has continued it", async () => {
+    const backup = new TestBackup();
+    const source = backup.timeline({}, "snapshot 10");
+    backup.timeline({ parent: link(source, 10) }, "entries 11-20");
+    backup.timeline({}, "snapshot 99");
+    const checkpoint = { epoch: { id: "restored", replaces: [link(source, 10)] } };
+    assert.deepEqual(await compared(backup, 5, { checkpoint, state: newEpoch("next") }), {
+      staleness: undefined,
+      own: [],
+      related: [20],
+    });
+  });
+
+  it("are related by name alone only if the token may be new, and the name leads to one history", async () => {
+    const backup = new TestBackup();
+    const related = async (mayHaveNewToken?: boolean) =>
+      endsOf(relatedHistories(await backup.histories(), [], site, mayHaveNewToken));
+    assert.deepEqual(await related(true), []);
+
+    const first = backup.timeline({ ...ours, tokenDigest: "old" }, "snapshot 10");
+    assert.deepEqual([await related(), await related(true)], [[], [10]]);
+
+    const known = backup.timeline({}, "snapshot 20");
+    const own = await backup.histories(known);
+    const all = [...(await backup.histories(first)), ...own];
+    assert.deepEqual(endsOf(relatedHistories(all, own, site, true)), [20]);
+
+    backup.timeline({ ...ours, tokenDigest: "older" }, "snapshot 30");
+    assert.deepEqual(await related(true), []);
   });
 });

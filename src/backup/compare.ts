@@ -53,6 +53,7 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
   const isBreakUploaded = afterBreak.length > 0;
   const own = isBreakUploaded ? afterBreak : ownHistories(histories, local);
 
+  // Stryker disable next-line ArrayDeclaration: no timeline has the ID that the mutant adds
   const replacedIds = checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
   const sources = histories.filter(({ lineage }) =>
     lineage.some(({ timeline }) => replacedIds.includes(timeline.id)),
@@ -130,6 +131,7 @@ const inEpoch = (histories: readonly History[], id: string | undefined): History
 /** Takes the closest match. The epoch still identifies a history after retention has removed the checkpoint's timeline. */
 export function ownHistories(
   histories: readonly History[],
+  // Stryker disable next-line StringLiteral: no cluster has either ID
   { checkpoint, uniqueClusterId = "" }: Pick<LocalHistory, "checkpoint" | "uniqueClusterId">,
 ): History[] {
   const { written, epoch } = checkpoint;
