@@ -31,7 +31,13 @@ const restore = { reason: "", bytes: 0 };
 const unrepaired = (repair: RepairFailure["kind"]) => ({ kind: repair, reason: "", revision: 90 });
 
 function comparedLate(revision: number): Facts {
-  const upload: PendingUpload = { history: uncompared, comparison: ahead, revision, isSoleVoter: true };
+  const upload: PendingUpload = {
+    history: uncompared,
+    comparison: ahead,
+    revision,
+    leaseEnds: 0,
+    isSoleVoter: true,
+  };
   return factsOf(serving({ upload, revision }));
 }
 
