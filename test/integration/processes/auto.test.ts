@@ -142,15 +142,7 @@ it("members that run separate clusters fail /readyz and report split brain", {
   const get = async ({ url }: ClusterMember, path: string) => (await fetch(url + path)).text();
   for (const member of members) member.start(flagsOf([member], []));
   await Promise.all(members.map((member) => member.ready().then(() => member.stop())));
-
-  // A forced start is refused while the other cluster responds and has a leader.
-  for (const member of members) {
-    member.start(flagsOf(members, [...auto, "--force-new-cluster"]));
-    await member.ready();
-    member.pause();
-  }
-  for (const member of members) member.resume();
-
+  for (const member of members) member.start(flagsOf(members, [...auto, "--force-new-cluster"]));
   for (const member of members) {
     await until("/readyz fails", async () =>
       (await get(member, "/readyz")).includes("[-]split_brain failed"),

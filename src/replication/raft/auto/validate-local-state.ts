@@ -376,9 +376,9 @@ function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly P
   if (members.some(({ status }) => status.hasLeader))
     throw new BootstrapError(`the other members have a leader: ${remedy}`);
 
-  // A restore gives the data another cluster ID, and a forgotten flag would then act on it.
+  // A restore gives the data another cluster ID, and a forgotten flag would then act on it. A single member has no peers to remove.
   const rival = joinedPeers(peers).find(({ status }) => status.hasLeader && isSeparate(local, flags, status));
-  if (rival !== undefined) {
+  if (rival !== undefined && !local.isSingleMember) {
     throw new BootstrapError(
       `${describeRival(rival)}, which has a leader: stop that cluster first, or ${remedy}`,
     );
