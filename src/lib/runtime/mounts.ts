@@ -82,7 +82,7 @@ export async function findMissingDisk(
     if (dir === undefined) continue;
 
     const point = await resolveLinks(expected.point);
-    const pointsOnPath = await mountPointsOf(dir, tables);
+    const pointsOnPath = pointsOn(await resolveLinks(dir), mounts);
     const hasInnerDisk = pointsOnPath.some((inner) => isWithin(inner, point));
     if (hasInnerDisk || hasDisk(point, mounts)) continue;
 
@@ -103,6 +103,10 @@ export async function requireDisks(dirs: readonly string[]): Promise<void> {
 /** Resolves with the mount points on the path to `dir`, apart from the root. The innermost is last. */
 export async function mountPointsOf(dir: string, tables = systemTables()): Promise<string[]> {
   const [path, mounts] = await Promise.all([resolveLinks(dir), readMounts(tables)]);
+  return pointsOn(path, mounts);
+}
+
+function pointsOn(path: string, mounts: readonly Mount[]): string[] {
   const points = new Set(mounts.map(({ point }) => point));
   return [...points]
     .filter((point) => point !== "/" && isWithin(path, point) && hasDisk(point, mounts))
