@@ -1,4 +1,4 @@
-/** What the loop needs from its environment. embed/recovery-host.ts implements it on real disks, and the simulation on simulated ones. */
+/** What the loop needs from its environment. embed/supervise-member.ts implements it on real disks, and the simulation on simulated ones. */
 import type { Epoch } from "../backup/timeline-file.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
