@@ -5,7 +5,7 @@ import { isFarAbove } from "../replication/raft/break-history.ts";
 import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { epochOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
-import { describeWriter, type TimelineLink } from "./timeline-file.ts";
+import { describeTimeline, type TimelineLink } from "./timeline-file.ts";
 import { lastPointOf } from "./timelines.ts";
 
 /** Distinguishes a cluster's earlier histories from those of another cluster that shares the target. */
@@ -69,11 +69,9 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
   if (proof === undefined) return { staleness: undefined, own, related };
 
   const { history, relation, requiredIndex } = proof;
-  const { id, info } = history.tip;
-  const writer = info ? ` (${describeWriter(info)})` : "";
   const hasWritten = "idleRevision" in end && local.revision > end.idleRevision;
   const reason =
-    `timeline ${id}${writer} ${relation}: it reaches revision ${revisionOf(history)} (entry ${history.endIndex}), ` +
+    `${describeTimeline(history.tip)} ${relation}: it reaches revision ${revisionOf(history)} (entry ${history.endIndex}), ` +
     `and this data revision ${end.revision} (entry ${end.index})` +
     (hasWritten ? `, after which it has accepted writes of its own up to revision ${local.revision}` : "");
   const backupRevision = Math.max(...related.map(revisionOf));

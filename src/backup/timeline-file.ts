@@ -47,6 +47,11 @@ export function describeWriter({ memberName, host }: TimelineInfo): string {
   return host === undefined ? memberName : `${memberName} on ${host}`;
 }
 
+/** Names a timeline in a message, with its writer if its metadata is readable. */
+export function describeTimeline({ id, info }: { id: string; info: TimelineInfo | undefined }): string {
+  return info === undefined ? `timeline ${id}` : `timeline ${id} (${describeWriter(info)})`;
+}
+
 /** It stands for the format of all files of the timeline. */
 const version = 2;
 

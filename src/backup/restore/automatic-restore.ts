@@ -18,7 +18,7 @@ import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
 import { planAutomaticRestore, type RestorePlan } from "../plan-restore.ts";
 import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
-import { describeWriter, type TimelineLink } from "../timeline-file.ts";
+import { describeTimeline, describeWriter, type TimelineLink } from "../timeline-file.ts";
 import { type FirstTimeline, uploadFirstSnapshot } from "./first-snapshot.ts";
 import { MeteredTarget } from "./metered-target.ts";
 import {
@@ -189,10 +189,8 @@ class Attempt {
 /** Another server may have written to the target, for example in a drill. Its data must never replace this member's. */
 function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, replaced: ReplacedData): void {
   if (!ownHistories(histories, replaced).includes(history)) {
-    const { id, info } = history.tip;
-    const writer = info ? ` (${describeWriter(info)})` : "";
     throw new Error(
-      `the latest history, timeline ${id}${writer}, is not known to be this member's: ` +
+      `the latest history, ${describeTimeline(history.tip)}, is not known to be this member's: ` +
         "choose one with `etclite utl backups`, and restore it with `etclite utl restore --replace --timeline`",
     );
   }

@@ -4,7 +4,7 @@ import { type Catalog, historyEndingAt } from "../catalog.ts";
 import type { History } from "../histories.ts";
 import { planAutomaticRestore } from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
-import { describeWriter } from "../timeline-file.ts";
+import { describeTimeline } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
 export type RestoreProblem = Readonly<Record<"error" | "action", string>>;
@@ -37,11 +37,9 @@ export function findRestoreProblem(
   const remedy = actionFor(catalog, own);
   try {
     const { history } = planAutomaticRestore(catalog, target.location, member.tokenDigest);
-    const { id, info } = history.tip;
-    const writer = info ? ` (${describeWriter(info)})` : "";
     if (history !== own) {
       return {
-        error: `the history of timeline ${id}${writer} has replaced that of this cluster`,
+        error: `the history of ${describeTimeline(history.tip)} has replaced that of this cluster`,
         action: remedy,
       };
     }
@@ -49,7 +47,7 @@ export function findRestoreProblem(
     // A copy of an idle member continues its history without a fork. Only entries that the leader lacks reveal it.
     const isContinued = history.tip !== tip && history.endIndex > server.applied.index;
     if (!isContinued) return undefined;
-    const error = `timeline ${id}${writer} continues this cluster's history with entries that the cluster does not have`;
+    const error = `${describeTimeline(history.tip)} continues this cluster's history with entries that the cluster does not have`;
     return { error, action: actionFor(catalog, historyEndingAt(tip, timelines)) };
   } catch (error) {
     return { error: messageOf(error), action: remedy };

@@ -10,17 +10,14 @@ import {
   replacedHistories,
 } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
-import { describeWriter } from "../../../backup/timeline-file.ts";
+import { describeTimeline } from "../../../backup/timeline-file.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 
 export function describeReplaced({ history, successor, bytes }: ReplacedHistory): string {
   const end = `up to revision ${revisionOf(history)}`;
-  return `${describeTip(history)}, ${end}, ${humanBytes(bytes)}; its successor is ${describeTip(successor)}`;
+  return `${describeTimeline(history.tip)}, ${end}, ${humanBytes(bytes)}; its successor is ${describeTimeline(successor.tip)}`;
 }
-
-const describeTip = ({ tip }: History): string =>
-  tip.info ? `timeline ${tip.id} (${describeWriter(tip.info)})` : `timeline ${tip.id}`;
 
 /**
  * Calls `report` with one line per deleted history. It can be repeated after an interruption.
@@ -72,7 +69,7 @@ async function verifyLatestPoint(target: BackupTarget, history: History): Promis
     for await (const { result } of verified) await result;
   } catch (error) {
     throw new Error(
-      `nothing was removed, because ${describeTip(history)} cannot be restored: ${messageOf(error)}`,
+      `nothing was removed, because ${describeTimeline(history.tip)} cannot be restored: ${messageOf(error)}`,
     );
   }
 }
