@@ -48,11 +48,11 @@ export function writeKeyValue(buffer: Uint8Array, at: number, kv: KeyValue): num
 /** A KeyValue as the store holds it: the key is a binary string. */
 type Version = Omit<KeyValue, "key"> & { readonly key: string };
 
-/** The number of bytes that `writeVersion` writes. */
-export function versionSize(kv: Version, hasValue: boolean, hasLease: boolean): number {
+/** The number of bytes that `writeVersion` writes with the lease. */
+export function versionSize(kv: Version, hasValue: boolean): number {
   let size = (kv.key.length === 0 ? 0 : lengthFieldSize(kv.key.length)) + numberFieldSize(kv.version);
   size += numberFieldSize(kv.createRevision) + numberFieldSize(kv.modRevision);
-  return size + (hasValue ? bytesFieldSize(kv.value) : 0) + (hasLease ? bigFieldSize(kv.lease) : 0);
+  return size + (hasValue ? bytesFieldSize(kv.value) : 0) + bigFieldSize(kv.lease);
 }
 
 /** Like `writeKeyValue`, but can omit the value and the lease. */

@@ -14,6 +14,7 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { RandomAuth } from "./auth.ts";
 import { comparable, difference } from "./comparable.ts";
+import { withoutKeysOnlyLeases } from "./keys-only.ts";
 import { LargeValues } from "./large.ts";
 import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
@@ -34,6 +35,7 @@ const { options, binary, dir } = setUpSuite(
 );
 
 const binaries = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
+const etcd36 = await tool("etcd-3.6");
 const finalChecks = [
   call("KV/Range", rpc.RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }),
   call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {}),
@@ -82,7 +84,8 @@ const compactionMsMax = 5000;
 async function compare(pair: Pair, sent: Call, tokens?: Two<string>): Promise<Outcome> {
   const deadlineMs = performance.now() + (sent.path.endsWith("/HashKV") ? compactionMsMax : 0);
   for (;;) {
-    const [etcd, actual] = await pair.send(sent.path, sent.messages, tokens);
+    const [etcd, complete] = await pair.send(sent.path, sent.messages, tokens);
+    const actual = withoutKeysOnlyLeases(sent, complete);
     if (performance.now() >= deadlineMs || difference(sent.path, etcd, actual) === undefined)
       return same(sent, etcd, actual);
     await delay(20);
@@ -139,6 +142,25 @@ async function oneSeed(seed: number, count: number): Promise<void> {
   }
 }
 
+/** Compares keys-only ranges with those of etcd 3.6, including their leases, while random calls change the keys and leases. */
+async function keysOnlySeed(seed: number, count: number): Promise<void> {
+  const pair = await Pair.start({ etcd: etcd36, etclite: binary, dir: join(dir, `${seed}-keys-only`) });
+  const requests = new RandomRequests(new Random(seed));
+  const compareExactly = async (sent: Call) => same(sent, ...(await pair.send(sent.path, sent.messages)));
+  try {
+    for (let at = 0; at < count; at++) {
+      const sent = requests.next();
+      if (!/\/(Put|DeleteRange|Txn|LeaseGrant|LeaseRevoke)$/.test(sent.path)) continue;
+      learn(requests, sent, await compareExactly(sent));
+      await compareExactly(call("KV/Range", rpc.RangeRequestSchema, { ...requests.range(), keysOnly: true }));
+    }
+  } catch (error) {
+    throw new Error(`seed ${seed}, with etcd 3.6: ${(error as Error).message}\n${pair.ended() ?? ""}`);
+  } finally {
+    await pair.stop().catch(() => undefined);
+  }
+}
+
 /** Sends a quarter as many calls with authentication enabled, then disables it. */
 async function withAuth(
   pair: Pair,
@@ -173,6 +195,7 @@ let failures = 0;
 do {
   try {
     await oneSeed(seed, Number(options.calls));
+    await keysOnlySeed(seed, Number(options.calls));
   } catch (error) {
     failures++;
     keepScratchDirs();

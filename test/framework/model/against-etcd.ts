@@ -4,7 +4,8 @@
  *
  * bun test/framework/model/against-etcd.ts http://127.0.0.1:2379 [seed] [requests]
  *
- * The server must be empty. This is not part of the test suite, because the result changes only when the
+ * The server must be an empty etcd 3.6, because 3.7.5 omits the lease from a keys-only range.
+ * This is not part of the test suite, because the result changes only when the
  * model does.
  */
 import assert from "node:assert/strict";

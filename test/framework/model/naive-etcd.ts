@@ -174,10 +174,8 @@ export class NaiveEtcd {
     else kvs.sort(order);
     const more = limit > 0 && kvs.length > limit;
     if (more) kvs = kvs.slice(0, limit);
-    if (request.keysOnly) {
-      const lease = (kv: KeyValue) => (sortTarget === SortTarget.value ? kv.lease : (0n as LeaseId));
-      kvs = kvs.map((kv) => ({ ...kv, value: noBytes, lease: lease(kv) }));
-    }
+    // As in etcd 3.6. etcd 3.7.5 also omits the lease.
+    if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: noBytes }));
     return { kvs, count, more };
   }
 

@@ -31,21 +31,20 @@ export class RowBlock implements EncodedRows {
   }
 
   /** Returns the size that `of` would have, in bytes. */
-  static sizeOf(rows: readonly Version[], hasValues: boolean, hasLeases: boolean): number {
+  static sizeOf(rows: readonly Version[], hasValues: boolean): number {
     let bytes = 0;
-    for (let i = 0; i < rows.length; i++)
-      bytes += lengthFieldSize(versionSize(rows[i]!, hasValues, hasLeases));
+    for (let i = 0; i < rows.length; i++) bytes += lengthFieldSize(versionSize(rows[i]!, hasValues));
     return bytes;
   }
 
   /** Encodes live versions. */
-  static of(rows: readonly Version[], hasValues = true, hasLeases = true): RowBlock {
-    const bytes = unclearedBytes(RowBlock.sizeOf(rows, hasValues, hasLeases));
+  static of(rows: readonly Version[], hasValues = true): RowBlock {
+    const bytes = unclearedBytes(RowBlock.sizeOf(rows, hasValues));
     let at = 0;
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i]!;
-      at = writeLength(bytes, at, kvsTag, versionSize(row, hasValues, hasLeases));
-      at = writeVersion(bytes, at, row, hasValues, hasLeases);
+      at = writeLength(bytes, at, kvsTag, versionSize(row, hasValues));
+      at = writeVersion(bytes, at, row, hasValues, true);
     }
     return new RowBlock(rows.length, checkFilled(bytes, at));
   }

@@ -229,7 +229,7 @@ class Hasher {
     // No client can write the empty key. It marks a bumped revision, for which etcd stores an empty KeyValue.
     const isBare = version.version === 0 || version.key === "";
     const kv = isBare ? bareKeyValue(version.key) : version;
-    const size = revisionBytesMax + versionSize(kv, true, true) + valuePrefixBytesMax;
+    const size = revisionBytesMax + versionSize(kv, true) + valuePrefixBytesMax;
     if (this.#batchEnd + size > this.#batch.length) this.#sum();
     if (size > this.#batch.length) {
       this.#batch = new Uint8Array(size * 2);

@@ -114,10 +114,10 @@ describe("sorting", () => {
 });
 
 describe("keys only", () => {
-  it("omits values, and omits leases unless sorting by value", () => {
+  it("omits values and keeps leases", () => {
     const { range } = letters();
     const [plain] = range("b", "", { keysOnly: true }).kvs;
-    assert.deepEqual([plain!.value.length, plain!.lease, plain!.modRevision], [0, 0n, 3]);
+    assert.deepEqual([plain!.value.length, plain!.lease, plain!.modRevision], [0, 7n, 3]);
     const [byValue] = range("b", "", { keysOnly: true, sortTarget: SortTarget.value }).kvs;
     assert.deepEqual([byValue!.value.length, byValue!.lease], [0, 7n]);
     assert.equal(range("b").kvs[0]!.lease, 7n);

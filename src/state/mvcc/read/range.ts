@@ -82,12 +82,9 @@ export function spanOfRequest(request: RangeRequest): KeySpan {
   return spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
 }
 
-/**
- * etcd 3.7 serves keys_only from its index, which has no leases, so the lease is omitted. The exception is a sort by
- * value, for which etcd reads the rows.
- */
-function encode({ keysOnly, sortTarget }: RangeRequest, rows: readonly Version[]): RowBlock {
-  return RowBlock.of(rows, !keysOnly, !keysOnly || sortTarget === SortTarget.value);
+/** `keys_only` omits only the values, as in etcd 3.6. etcd 3.7.5 also omits the lease, by which Vitess recognizes a held lock. */
+function encode({ keysOnly }: RangeRequest, rows: readonly Version[]): RowBlock {
+  return RowBlock.of(rows, !keysOnly);
 }
 
 /** Reads a range at `view`, whose revision was chosen with `readRevision`. */
@@ -150,7 +147,7 @@ export function* measureRange(view: ReadView, request: RangeRequest): Steps<Omit
     const found: Version[] = [];
     scan.fill(found, limit - rows, defaultBatches.bytes);
     rows += found.length;
-    bytes += RowBlock.sizeOf(found, !keysOnly, !keysOnly);
+    bytes += RowBlock.sizeOf(found, !keysOnly);
   }
   const count = rows < limit ? rows : yield* countLive(view, span);
   return { rows, bytes, count, more: count > rows };
