@@ -51,8 +51,10 @@ export class ProposalQueue {
 
   /** Queues submitted entries again that will never be appended. They must be older than all queued ones. */
   requeue(entries: readonly Entry[]): void {
-    this.#options.machine.proposals.sent(entries, Number.POSITIVE_INFINITY as Term);
-    this.#entries = entries.concat(this.#entries);
+    const { proposals } = this.#options.machine;
+    proposals.sent(entries, Number.POSITIVE_INFINITY as Term);
+    // `flush` drops a rejected entry only from the head of the queue, and its client may have retried elsewhere.
+    this.#entries = entries.concat(this.#entries.filter((entry) => proposals.isWanted(entry)));
     this.#hasWaited = this.#entries.length > 0;
   }
 
