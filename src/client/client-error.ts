@@ -126,5 +126,6 @@ function isRejection(error: EtcdError): boolean {
   // The write that exceeds the quota is applied and still fails: etcd's quotaApplierV3.
   if (reason === "noSpace" || error instanceof StreamResetError) return false;
   if (error instanceof SendLimitError) return true;
-  return reason === "noLeader" || reason === "tooManyRequests" || rejectionCodes.includes(code);
+  if (reason === "noLeader" || reason === "noConnection") return true;
+  return reason === "tooManyRequests" || rejectionCodes.includes(code);
 }

@@ -216,6 +216,7 @@ export class RpcClient {
     error: EtcdError,
     options: RequestOptions,
   ): boolean {
+    if (error.reason === "noConnection") return true;
     if (options.failsOver && hasReason(error, "noLeader", "notSupportedForLearner")) return true;
     if (error.reason === "notSupportedForLearner") return this.endpoints.length > 1;
     if (!method.isRepeatable) return false;

@@ -164,8 +164,9 @@ function gaugesOf(server: EtcdServer) {
 
 const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT");
 
-function healthStatusOf({ log: { dependency } }: EtcdServer): HealthStatus {
+function healthStatusOf({ log: { dependency }, availability }: EtcdServer): HealthStatus {
   const health = new HealthStatus(Status.UNKNOWN);
+  availability.watch(() => health.setImpaired(availability.problem !== undefined));
   if (dependency === undefined) return health;
   const update = () => health.setDependency(dependency.healthService, dependency.problem === undefined);
   dependency.watch(update);
@@ -188,7 +189,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     tryRead: async (serializable) => {
       // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;
-      const { problem } = server.log;
+      const problem = server.log.problem ?? server.availability.problem;
       if (problem !== undefined) throw new Error(problem);
       if ((await waitForStartup(server, health)) !== Status.SERVING) throw errors.unhealthy();
       // A sole voter can serve reads while its WAL is stalled, but it is not healthy.

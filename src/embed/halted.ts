@@ -4,9 +4,11 @@
  * ports. It holds no lock, so `etclite utl repair` can run at the same time.
  */
 
+import { isClusterMethod } from "../api/grpc/redirect/needs.ts";
 import { methods } from "../api/grpc/services.ts";
 import { createMetricsHandler } from "../api/http/app.ts";
 import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
@@ -20,17 +22,33 @@ import { openPorts } from "./listen.ts";
 import { openTls } from "./tls.ts";
 import { registerProblemMetric } from "./watch-problems.ts";
 
+export interface HaltedMember {
+  readonly config: Config;
+  readonly logger: Logger;
+  /** Whether its clients may have another member to go to. */
+  readonly hasPeers: boolean;
+}
+
+function failingHandler(error: EtcdError): GrpcHandler {
+  return {
+    kind: "stream",
+    open(call) {
+      call.fail(error);
+      return { onMessage() {}, onHalfClose() {} };
+    },
+  };
+}
+
 /** Resolves when `untilStart` does. @throws the system's error if a port cannot be bound. */
 export async function serveHalted(
-  { config, logger }: { readonly config: Config; readonly logger: Logger },
+  { config, logger, hasPeers }: HaltedMember,
   cause: Error,
   untilStart: () => Promise<void>,
 ): Promise<void> {
   const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
   logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
   logger.status?.halted(`halted by corruption: ${remedy}`);
-  // Unavailable makes clients try another endpoint. The cause is omitted because it may contain a key, and
-  // clients are not authenticated here.
+  // The cause is omitted because it may contain a key, and clients are not authenticated here.
   const error = new EtcdError(
     GrpcCode.unavailable,
     `etclite: member halted by corruption (see its log); ${remedy}`,
@@ -52,14 +70,9 @@ export async function serveHalted(
       },
     },
   });
-  const handler: GrpcHandler = {
-    kind: "stream",
-    open(call) {
-      call.fail(error);
-      return { onMessage() {}, onHalfClose() {} };
-    },
-  };
-  const routes = new Map(methods.map(({ path }) => [path, handler]));
+  // Status and the other methods that concern this member keep the explanation.
+  const errorOf = (path: string) => (hasPeers && isClusterMethod(path) ? errors.noConnection() : error);
+  const routes = new Map(methods.map(({ path }) => [path, failingHandler(errorOf(path))]));
   const fetch: FetchHandler = async (request, ...rest) => {
     const isGateway = request.path.startsWith("/v3");
     if (!isGateway && !routes.has(request.path)) return fetchMetrics(request, ...rest);

@@ -1,6 +1,8 @@
 /** Runs the recovery loop on real disks and ports, for the binary, `Etcd.start` and `EtcdCluster` alike. */
+
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -65,6 +67,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
   #config: Config;
   /** What was last reported for the running member. */
   #staleReason: string | undefined;
+  /** Whether the member had peers when it last stopped. Undefined if it has not run. */
+  #hadPeers: boolean | undefined;
 
   constructor(options: SuperviseOptions, backup: BackupRecovery | undefined) {
     this.logger = options.logger;
@@ -101,6 +105,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   onClosing(member: RunningMember, fatal: Error | undefined): void {
     this.#staleReason = undefined;
+    this.#hadPeers = !member.server.corruption.isSingleMember;
     // A start that does not complete, for example because of a wrong setting, is not a failure of the member.
     this.#options.onClosing?.(fatal === member.failure() ? fatal : undefined);
   }
@@ -172,7 +177,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
     };
 
     const { serveHalted } = await import("./halted.ts");
-    await serveHalted({ config: this.#config, logger: this.logger }, error, untilStart);
+    const hasPeers = this.#hadPeers ?? !listsOneMember(this.#config);
+    await serveHalted({ config: this.#config, logger: this.logger, hasPeers }, error, untilStart);
   }
 
   refusal({ data, reason }: WaitStep): Error {

@@ -32,8 +32,10 @@ export interface ReplicatedLog {
   readonly stalledMs: number;
   /** Whether the leader has not shown yet that it runs etclite. */
   readonly mayFollowEtcd?: boolean;
-  /** Whether this member cannot follow its leader, because its disk is full or stalled. */
+  /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
+  /** Whether another member may be serving clients while this one cannot. */
+  readonly isDispensable: boolean;
   /** An upper bound of the time since the entries that are being applied were committed. Infinite while it is unknown. */
   readonly lagMs: number;
   /** Local storage that the log occupies. */

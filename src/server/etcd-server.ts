@@ -32,6 +32,7 @@ import type { ProposalDone, ProposedRequest } from "../state/requests/request-ki
 import { StateMachine, type StateObserver } from "../state/state-machine.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { Authentication, type AuthenticationHost, noTokens } from "./auth/authentication.ts";
+import { Availability } from "./availability.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { StoreHashes } from "./corruption/store-hashes.ts";
@@ -42,6 +43,7 @@ import { Downgrades } from "./members/downgrade.ts";
 import { MemberMaintenance, releaseMsMax, stepDownMsMax } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
+import { PeerSpace } from "./members/peer-space.ts";
 import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
@@ -80,6 +82,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly corruption: CorruptionPolicy;
   readonly corruptionChecks: CorruptionChecks;
   readonly hashes: StoreHashes;
+  readonly availability: Availability;
   readonly status: MemberStatus;
   /** Status reports of all members. */
   readonly memberStates: MemberStates;
@@ -88,12 +91,13 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly slowTraces: SlowTraces;
   readonly readTimes: ReadTimes;
   /**
-   * False if some calls may have to be rejected: on a learner, without a leader, or while waiting for
+   * False if some calls may have to be rejected: on a learner, without a leader, with an impairment, or while waiting for
    * authentication to be enabled.
    */
   servesAll = false;
   readonly #options: EtcdServerOptions;
   readonly #headerPrefix: Uint8Array;
+  readonly #peerSpace: PeerSpace;
   readonly #proposer: Proposer;
   readonly #largeWrites: LargeWrites;
   readonly #leaderCalls: LeaderCalls;
@@ -148,7 +152,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
     this.quota = new SpaceQuota({
       quotaBytes: quotaBytes(settings),
-      isDiskFull: () => options.diskSpace.isFull,
       sizes: () => machine.storage.backend.sizes(),
       bufferedBytes: () => machine.storage.store.overlayBytes,
       localId: cluster.localId,
@@ -175,6 +178,19 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
     const warnAfterMs = settings.warningApplyDurationMs;
     this.readTimes = new ReadTimes({ ...shared, warnAfterMs, slowTraces: this.slowTraces });
+    this.#peerSpace = new PeerSpace(shared);
+    this.availability = this.#createAvailability();
+  }
+
+  #createAvailability(): Availability {
+    const availability = new Availability({
+      ...this.#options,
+      log: this.log,
+      peerSpace: this.#peerSpace,
+      cannotApply: () => this.#hasFailed || this.#writeError !== undefined,
+    });
+    availability.watch(() => this.#updateServesAll());
+    return availability;
   }
 
   /** Resolves when this member is part of the cluster and has published its name and client URLs. */
@@ -195,6 +211,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const published = publish(this.#options, this, this.log.name);
     void published.then(() => {
       this.#startedMs = startedMs;
+      this.availability.started();
       this.#caughtUp.resolve();
     });
     return published;
@@ -281,13 +298,20 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       return;
     }
     const { kind } = request;
-    const corrupt = kind.touchesData && this.corruption.writeError(this.machine.storage.writer.hasCapacity);
+    const addedBytes = kind.addedBytes(request.request);
+    const corrupt = kind.touchesData && this.#writeError;
     if (this.#isRemoved) done(errors.stopped());
     else if (corrupt) done(corrupt);
-    else if (!this.quota.accepts(kind.addedBytes(request.request)))
-      this.quota.beforeReject(() => done(errors.noSpace()));
+    // A full disk affects only this member. An alarm would block writes on its peers too.
+    else if (addedBytes > 0 && this.#options.diskSpace.isFull)
+      done(this.availability.diskFullError(request.origin));
+    else if (!this.quota.hasSpaceFor(addedBytes)) this.quota.raiseAlarm(() => done(errors.noSpace()));
     else if (!mayDeleteTooMuch(request, this.machine)) this.#proposer.propose(request, done);
     else void proposeDeletion(request, done, this.#proposer, this.machine, this.#options.diskSpace);
+  }
+
+  get #writeError(): EtcdError | undefined {
+    return this.corruption.writeError(this.machine.storage.writer.hasCapacity);
   }
 
   /**
@@ -410,6 +434,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#lastTickMs = nowMs;
     this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
+    this.#peerSpace.tick(nowMs);
+    this.availability.update();
     this.leases.tick();
     this.#clusterVersions.tick(nowMs);
     this.machine.storage.snapshots.tick(nowMs);
@@ -417,9 +443,15 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   #statusChanged(): void {
     this.#isLearner = this.cluster.isLearner;
-    this.servesAll = !this.#isLearner && this.hasLeader && this.auth.isStarted && !this.auth.isMandatory;
+    this.availability.update();
+    this.#updateServesAll();
     if (!this.isLeader) this.leases.demote();
     this.#leaderCalls.leaderChanged();
+  }
+
+  #updateServesAll(): void {
+    const isAvailable = this.hasLeader && this.availability.impairment === undefined;
+    this.servesAll = isAvailable && !this.#isLearner && this.auth.isStarted && !this.auth.isMandatory;
   }
 
   #memberRemoved(safeToExit: Promise<void>): void {
@@ -439,6 +471,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#hasFailed = true;
     this.machine.abandon();
     this.#stopRequests();
+    this.availability.update();
     this.#options.onFatal(error);
   }
 
@@ -456,6 +489,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       leaseRevoked: (id) => this.leases.revoked(id),
       // A replayed entry must not raise an alarm that the cluster has resolved since.
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
+      diskFullError: ({ request }) => this.availability.diskFullError(request?.origin),
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),
       failed: (error) => this.#failed(error),
     };

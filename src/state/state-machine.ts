@@ -80,6 +80,8 @@ export interface StateObserver {
   leaseRevoked?(id: LeaseId): void;
   /** @see ApplyState.hasSpaceFor */
   hasSpaceFor?(bytes: number): boolean;
+  /** @see DiskAdmissionOptions.diskFullError */
+  diskFullError?(proposal: Proposal): EtcdError;
   /** Raises the NOSPACE alarm, then calls `then`. */
   raiseNoSpace?(then: () => void): void;
   /** An entry could not be applied or written. The state machine makes no further progress. */
@@ -206,6 +208,7 @@ export class StateMachine {
       store,
       scheduler: this.scheduler,
       proposals: this.proposals,
+      diskFullError: (proposal) => observer.diskFullError?.(proposal) ?? errors.noSpace(),
       isBehind: () => this.#source?.isBehind?.() ?? false,
       onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
       onWritten: (index) => this.#source?.entriesWritten?.(index),

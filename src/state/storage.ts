@@ -17,7 +17,7 @@ import type { BackendPair } from "./snapshot/backend-pair.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
 import { CompactionHashes } from "./store/compaction-hashes.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./store/compaction-runner.ts";
-import { DiskAdmission } from "./store/disk-admission.ts";
+import { DiskAdmission, type DiskAdmissionOptions } from "./store/disk-admission.ts";
 import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 import { RevisionTimes } from "./store/revision-times.ts";
 import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
@@ -45,6 +45,7 @@ export interface StorageOptions {
   readonly scheduler: CooperativeScheduler;
   readonly diskSpace: DiskSpaceMonitor;
   readonly proposals: Proposals;
+  readonly diskFullError: DiskAdmissionOptions["diskFullError"];
   readonly stores: Pick<BackendPair, "createTemporaryFile">;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;

@@ -41,6 +41,8 @@ export type Reread = () => Iterator<Uint8Array | undefined, void>;
 export interface GrpcCall {
   /** `/package.Service/Method`. */
   readonly path: string;
+  /** Set for an internal call: the path of the call on whose behalf it is made. */
+  readonly parentPath?: string | undefined;
   readonly metadata: Metadata;
   readonly peer: Peer;
   /** The request message of a single-request call, from its arrival until the call ends. */

@@ -25,7 +25,7 @@ export class ClientRequests {
   }
 
   /** Counts a call. Internal calls made for a lock or an election are not counted. */
-  count({ metadata, parentPath }: GrpcCall & { readonly parentPath?: string | undefined }, kind: Kind): void {
+  count({ metadata, parentPath }: GrpcCall, kind: Kind): void {
     if (parentPath !== undefined) return;
     if (metadata !== this.#lastMetadata || kind !== this.#lastKind) {
       this.#last = this.#counterFor(metadata, kind);

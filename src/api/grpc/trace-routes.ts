@@ -208,6 +208,9 @@ class TracedCall implements GrpcCall {
   get cancelled(): boolean {
     return this.#call.cancelled;
   }
+  get isOver(): boolean {
+    return this.#isEnded;
+  }
   get pendingBytes(): number {
     return this.#call.pendingBytes;
   }

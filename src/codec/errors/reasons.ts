@@ -117,6 +117,11 @@ const request = {
   /** The server canceled the request. Cancellation by the client yields one of the two `context` errors. */
   canceled: ["canceled", "etcdserver: request canceled"],
   deadlineExceeded: ["deadlineExceeded", "etcdserver: context deadline exceeded"],
+  /**
+   * Sends the client to another member. The text is from an old grpc-go, and clientv3 retries even a write after it
+   * (`isSafeRetryMutableRPC`). It must therefore never be the response to a request that may have been proposed.
+   */
+  noConnection: ["unavailable", "there is no connection available"],
   contextCanceled: ["canceled", "context canceled"],
   contextDeadlineExceeded: ["deadlineExceeded", "context deadline exceeded"],
 } as const;

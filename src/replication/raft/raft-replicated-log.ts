@@ -8,6 +8,7 @@ import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { isWitnessId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import { quorumOf } from "../../lib/quorum.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -38,6 +39,7 @@ import { type IncomingSnapshot, SnapshotReceiver } from "./receive-snapshot.ts";
 import { RecoveryStatus } from "./recovery-status.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
+import { staleMs } from "./staleness.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 import { Witness } from "./witness/witness.ts";
 
@@ -234,14 +236,19 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.snapshotSpace.problem ?? this.#recovery.problem ?? this.witness.problem;
   }
 
-  get isStuck(): boolean {
-    return this.#cannotRead || (!this.isLeader && this.stalledMs > requestTimeoutMs(this.#options.settings));
+  get isDispensable(): boolean {
+    const { voters } = this.#options.node.confState;
+    const others = voters.filter((id) => id !== this.#cluster.localId);
+    if (this.leader === noMember) return others.length >= quorumOf(voters.length);
+    return others.some((id) => !isWitnessId(id));
   }
 
   /** A follower without disk space cannot catch up. Its reads fail at once, so that the client retries elsewhere. */
-  get #cannotRead(): boolean {
+  get isStuck(): boolean {
     const { diskSpace, settings } = this.#options;
-    const isFull = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
+    const timeoutMs = electionTimeoutMs(settings);
+    const isFull =
+      diskSpace.isFull && !this.isLeader && Math.max(this.stalledMs, this.lagMs - staleMs) > timeoutMs;
     return (
       isFull ||
       this.witness.claims.hasYielded ||
@@ -282,7 +289,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   readIndex(ready: () => void, failed: (error: EtcdError) => void): void {
-    if (this.#cannotRead) failed(errors.unhealthy());
+    if (this.isStuck) failed(errors.unhealthy());
     else if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
     else this.#reads.add(ready, failed);
   }
@@ -500,6 +507,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     const { clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#leadership.tick(nowMs);
+    if (this.isStuck) this.#reads.failAll(errors.unhealthy());
     this.#reads.tick(requestTimeoutMs(settings));
     this.#listener.tick(nowMs);
     const lostBefore = this.#leadership.lostBefore(nowMs);

@@ -24,6 +24,7 @@ function setUp() {
   };
   let applied = 10;
   const machine = {
+    proposals: { count: 0 },
     whenApplied: (index: number, run: () => void) => {
       if (applied >= index) run();
       else waiting.push({ index, run });

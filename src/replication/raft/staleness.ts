@@ -10,13 +10,14 @@ import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 
-const staleMs = 1000;
+/** The `lagMs` of a healthy member stays below this. */
+export const staleMs = 1000;
 const probeIntervalMs = staleMs / 2;
 const probeBytes = 16;
 
 export interface StalenessOptions {
   readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hasLeaderContact" | "readIndex">;
-  readonly machine: Pick<StateMachine, "whenApplied">;
+  readonly machine: Pick<StateMachine, "whenApplied"> & { readonly proposals: { readonly count: number } };
   /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
   readonly clock: Pick<Clock, "wallMs">;
 }
@@ -46,9 +47,11 @@ export class Staleness {
 
   /** Call once per Raft tick. */
   tick(): void {
-    const { node, clock } = this.#options;
+    const { node, machine, clock } = this.#options;
     const nowMs = clock.wallMs();
-    if (node.commitIndex === this.#caughtUpIndex && !this.isBehind()) {
+    // Heartbeats do not show that the leader receives this member's proposals.
+    const isIdle = node.commitIndex === this.#caughtUpIndex && machine.proposals.count === 0;
+    if (isIdle && !this.isBehind()) {
       if (node.hasLeaderContact) this.#caughtUpMs = nowMs;
     } else if (!isWithin(probeIntervalMs, this.#lastProbeMs, nowMs)) {
       const dropReason = node.readIndex(encodeProbe(node.id, nowMs));

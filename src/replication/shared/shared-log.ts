@@ -160,6 +160,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return this.#node.outage;
   }
 
+  get isDispensable(): boolean {
+    return this.outage !== "cluster" && this.#machine.cluster.members().length > 1;
+  }
+
   get commitIndex(): RaftIndex {
     return this.#node.commitIndex;
   }

@@ -4,7 +4,7 @@ import { errors } from "../../codec/errors/table.ts";
 import type { AlarmMember } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { AlarmType } from "../../codec/gen/services.ts";
 import { create } from "../../codec/messages.ts";
-import { noMember } from "../../lib/ids.ts";
+import { type MemberId, noMember } from "../../lib/ids.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../../lib/versions.ts";
 import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
@@ -91,6 +91,11 @@ export class MemberStatus {
       : (log.problem ?? (isCorrupt ? corruptDataProblem : ""));
     return { status: this.fields(), problem, ...reportDetails?.() };
   }
+}
+
+/** Whether the report of member `id` has a NOSPACE alarm for that member. */
+export function reportsNoSpace(id: MemberId, { status }: MemberReport): boolean {
+  return status?.errors?.includes(alarmText(id, AlarmType.NOSPACE)) === true;
 }
 
 const alarmNames: Record<number, string> = {

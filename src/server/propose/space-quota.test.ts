@@ -142,7 +142,6 @@ describe("an alarm that is being raised", () => {
       quotaBytes: 100,
       sizes: () => ({ totalBytes: 1000, inUseBytes: 1000 }),
       bufferedBytes: () => 0,
-      isDiskFull: () => false,
       localId: 1n as MemberId,
       logger: silentLogger,
       propose: (_request, done) => void proposed.push(() => done(undefined)),
@@ -165,13 +164,12 @@ it("raises NOSPACE once if accepted data, but not a deletion, takes the store ov
     quotaBytes: 100,
     sizes: () => sizes,
     bufferedBytes: () => 0,
-    isDiskFull: () => false,
     localId: 1n as MemberId,
     logger: silentLogger,
     propose: (_request, done) => done(void alarms++),
   });
   const alarmsAfter = (addedBytes: number, totalBytes: number) => {
-    assert.ok(quota.accepts(addedBytes));
+    assert.ok(quota.hasSpaceFor(addedBytes));
     sizes.totalBytes = totalBytes;
     quota.checkOverrun();
     quota.checkOverrun();

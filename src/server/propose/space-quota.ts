@@ -22,8 +22,6 @@ export interface SpaceQuotaOptions {
   /** Return the sizes of the current store, and of the changes that are not in it yet. */
   readonly sizes: () => BackendSizes;
   readonly bufferedBytes: () => number;
-  /** Whether this member's disk is full. */
-  readonly isDiskFull: () => boolean;
   readonly localId: MemberId;
   readonly logger: Logger;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
@@ -50,21 +48,6 @@ export class SpaceQuota {
     const bytes = { "quota-name": "v3-applier", "quota-size-bytes": quotaBytes };
     if (quotaBytes < 0) logger.info("disabled backend quota", bytes);
     else logger.info("enabled backend quota", { ...bytes, "quota-size": humanBytes(quotaBytes) });
-  }
-
-  /** Whether a client may add `addedBytes` through this member. */
-  accepts(addedBytes: number): boolean {
-    return addedBytes === 0 || (!this.#options.isDiskFull() && this.hasSpaceFor(addedBytes));
-  }
-
-  /**
-   * Call when `accepts` has returned false. Raises the alarm if necessary, then calls `then` to reject the
-   * request.
-   */
-  beforeReject(then: () => void): void {
-    // A full disk affects only this member. An alarm would block writes on its peers too.
-    if (this.#options.isDiskFull()) then();
-    else this.raiseAlarm(then);
   }
 
   hasSpaceFor(addedBytes: number): boolean {

@@ -195,8 +195,8 @@ export class Proposals {
   }
 
   /** Fails the proposals of entries that Raft rejected. */
-  failEntries(entries: readonly Entry[], error: () => EtcdError): void {
-    for (const { decoded } of entries) if (decoded instanceof Proposal) this.finish(decoded, error());
+  failEntries(entries: readonly Entry[], error: (proposal: Proposal) => EtcdError): void {
+    for (const { decoded } of entries) if (decoded instanceof Proposal) this.finish(decoded, error(decoded));
   }
 
   /** Fails all pending proposals, on shutdown. */

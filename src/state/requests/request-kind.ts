@@ -146,7 +146,7 @@ export interface RequestOrigin {
   /** Path of the parent call, if this is an internal call made on its behalf. */
   readonly parentPath?: string | undefined;
   readonly peer: { readonly address: string; readonly certificateCommonName?: string | undefined };
-  readonly metadata: { get(name: string): string | undefined };
+  readonly metadata: { readonly isGrpc?: boolean; get(name: string): string | undefined };
 }
 
 /** Completion callback of a proposal: receives an error or the result of apply. */

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { errors as etcdErrors } from "../../codec/errors/table.ts";
 import { emptyPutRequest } from "../../codec/put.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -18,7 +19,14 @@ function setUp(spareBytes: number) {
     store.overlayBytes = 0;
   };
   const backend = { sizes: () => ({ totalBytes: 0, inUseBytes: 0, spareBytes }), sync: async () => {} };
-  const admission = new DiskAdmission({ backend, store, writer: { flush }, diskSpace, proposals });
+  const admission = new DiskAdmission({
+    backend,
+    store,
+    writer: { flush },
+    diskSpace,
+    proposals,
+    diskFullError: etcdErrors.noSpace,
+  });
   const errors: unknown[] = [];
   const entry = (request: object) =>
     proposals.entry(request as ProposedRequest, 0, (error) => errors.push(error?.reason));

@@ -3,7 +3,7 @@
  * run, so a member that accepted more could never free any space again.
  */
 
-import { errors } from "../../codec/errors/table.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { type Backend, headroomBytesMin } from "../../storage/backend/backend.ts";
@@ -21,6 +21,8 @@ export interface DiskAdmissionOptions {
   readonly writer: { flush(): Promise<void> };
   readonly diskSpace: Pick<DiskSpaceMonitor, "isFull" | "whenFull">;
   readonly proposals: Pick<Proposals, "failEntries">;
+  /** Returns the error for a proposal that is rejected before it has reached the log. */
+  readonly diskFullError: (proposal: Proposal) => EtcdError;
 }
 
 const addedBytesOf = ({ decoded }: Entry): number =>
@@ -39,7 +41,7 @@ export class DiskAdmission {
    * full disk, fails the proposals that add data.
    */
   admit(entries: readonly Entry[], pendingBytes: number): number {
-    const { store, diskSpace, proposals } = this.#options;
+    const { store, diskSpace, proposals, diskFullError } = this.#options;
     let spareBytes = this.#spareBytes - worstFactor * (store.overlayBytes + pendingBytes);
     const isTooMuch = (entry: Entry) => {
       spareBytes -= worstFactor * entry.data.length;
@@ -50,7 +52,7 @@ export class DiskAdmission {
     if (diskSpace.isFull) {
       // The queue drops only leading entries whose proposals have failed.
       const end = entries.findIndex((entry) => addedBytesOf(entry) === 0);
-      proposals.failEntries(end < 0 ? entries : entries.slice(0, end), errors.noSpace);
+      proposals.failEntries(end < 0 ? entries : entries.slice(0, end), diskFullError);
       return 0;
     }
     if (pendingBytes > 0) return 0;

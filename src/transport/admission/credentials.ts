@@ -8,6 +8,8 @@ export interface Credentials {
 
 /** Request metadata. Names are lower case. */
 export interface Metadata {
+  /** Set if the call has arrived as gRPC, and not through one of the HTTP protocols or from this process. */
+  readonly isGrpc?: boolean;
   get(name: string): string | undefined;
   entries(): Iterable<readonly [string, string]>;
 }

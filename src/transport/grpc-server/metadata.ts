@@ -29,6 +29,7 @@ export function invalidBase64Offset(value: string): number {
  * per byte.
  */
 export class HeaderMetadata implements Metadata {
+  readonly isGrpc = true;
   readonly #head: RequestHead;
 
   constructor(head: RequestHead) {

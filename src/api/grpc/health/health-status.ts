@@ -3,6 +3,7 @@ import { HealthCheckResponse_ServingStatus as Status } from "../../../codec/gen/
 /** Whether client calls are being served. Shared by the gRPC health service, /health and /readyz. */
 export class HealthStatus {
   #status: Status;
+  #isImpaired = false;
   readonly #dependencies = new Map<string, Status>();
   readonly #watchers = new Set<() => void>();
 
@@ -16,6 +17,12 @@ export class HealthStatus {
     for (const check of this.#watchers) check();
   }
 
+  /** While the member sends its clients elsewhere, it is not serving. */
+  setImpaired(isImpaired: boolean): void {
+    this.#isImpaired = isImpaired;
+    for (const check of this.#watchers) check();
+  }
+
   /** Reports an external service under its own name. While it is unavailable, the server as a whole is not serving either. */
   setDependency(service: string, isAvailable: boolean): void {
     this.#dependencies.set(service, isAvailable ? Status.SERVING : Status.NOT_SERVING);
@@ -23,6 +30,7 @@ export class HealthStatus {
   }
 
   get current(): Status {
+    if (this.#isImpaired) return Status.NOT_SERVING;
     return [...this.#dependencies.values()].includes(Status.NOT_SERVING) ? Status.NOT_SERVING : this.#status;
   }
 

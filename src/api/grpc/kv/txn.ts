@@ -186,7 +186,7 @@ const isRead = (op: RequestOp) => op.kind === "range";
  * such flag, so a transaction without reads, nested or not, is linearizable. etcd's `IsTxnSerializable` is true for a top-level
  * transaction with only compares.
  */
-function isSerializable({ success, failure }: TxnRequest): boolean {
+export function isSerializable({ success, failure }: TxnRequest): boolean {
   const allows = (op: RequestOp) =>
     op.kind === "txn" ? isSerializable(op.txn) : op.kind === "range" && op.range.serializable;
   return success.length + failure.length > 0 && success.every(allows) && failure.every(allows);

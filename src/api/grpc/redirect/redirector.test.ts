@@ -1,0 +1,260 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import { encode } from "../../../codec/messages.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import type { GrpcCall } from "../../../transport/grpc.ts";
+import { Redirector } from "./redirector.ts";
+import { FakeMember } from "./testing/fake-member.ts";
+
+const put = "/etcdserverpb.KV/Put";
+const watch = "/etcdserverpb.Watch/Watch";
+const keepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
+
+interface Caller {
+  /** Defaults to clientv3. */
+  readonly client?: "other gRPC" | "HTTP" | "in-process";
+  readonly requiresLeader?: boolean;
+  readonly timeoutMs?: number | undefined;
+  readonly parentPath?: string;
+  readonly message?: Uint8Array;
+}
+
+/** `outcome` lists everything that has happened to the call: "served", and the reasons of errors. */
+function fakeCall(path: string, { client, requiresLeader, timeoutMs, parentPath }: Caller) {
+  const fields = new Map<string, string>();
+  if (client === undefined) fields.set("client-api-version", "3.7");
+  if (requiresLeader) fields.set("hasleader", "true");
+
+  const listeners: (() => void)[] = [];
+  const call = {
+    path,
+    timeoutMs,
+    parentPath,
+    metadata: Object.assign(fields, { isGrpc: client === undefined || client === "other gRPC" }),
+    peer: { address: "10.0.0.1:1", account: client === "in-process" ? undefined : {} },
+    isOver: false,
+    outcome: [] as string[],
+    onCancel: (listener: () => void) => listeners.push(listener),
+    cancel() {
+      for (const listener of listeners) listener();
+    },
+    fail({ reason }: EtcdError) {
+      call.outcome.push(reason!);
+      call.cancel();
+    },
+  };
+  return call as typeof call & Omit<GrpcCall, "isOver">;
+}
+
+async function setUp(state: "starting" | "healthy" | "leaderless" | "stuck" | "behind") {
+  const member = new FakeMember();
+  const { clock } = member;
+  const redirector = new Redirector(member);
+  if (state !== "starting") {
+    member.recover();
+    await clock.advance(8_000);
+  }
+  if (state === "leaderless") member.loseLeader();
+  if (state === "stuck") member.change({ isStuck: true });
+  if (state === "behind") member.change({ lagMs: 7_001 });
+
+  const request = (path: string, caller: Caller = {}) => {
+    const call = fakeCall(path, caller);
+    redirector.admitRequest(call, caller.message ?? noBytes, () => call.outcome.push("served"));
+    return call;
+  };
+  const open = (path: string, caller: Caller = {}) => {
+    const call = fakeCall(path, caller);
+    if (redirector.admitStream(call)) {
+      call.outcome.push("served");
+      redirector.monitor(call);
+    }
+    return call;
+  };
+
+  /** Retries as clientv3 does with one endpoint, and returns the last outcome. */
+  const retry = async (attempt: () => { outcome: string[] }) => {
+    for (let attempts = 1; ; attempts++) {
+      const { outcome } = attempt();
+      while (outcome.length === 0) await clock.advance(25);
+      if (outcome[0] !== "noConnection" || attempts === 100) return outcome;
+      await clock.advance(25);
+    }
+  };
+  return { member, clock, redirector, request, open, retry };
+}
+
+describe("requests to a member that cannot serve", () => {
+  it("get the status after which clientv3 retries a write", () => {
+    const { code, text } = errors.noConnection;
+    assert.deepEqual([code, text], [14, "there is no connection available"]);
+  });
+
+  for (const state of ["starting", "leaderless", "stuck", "behind"] as const) {
+    it(`are redirected without a delay if it is ${state}, unless they are local`, async () => {
+      const { member, clock, request } = await setUp(state);
+      await clock.advance(1_000);
+      assert.notEqual(member.availability.problem, undefined);
+      for (let count = 0; count < 20; count++) {
+        assert.deepEqual(request(put, { timeoutMs: 5_000 }).outcome, ["noConnection"]);
+        await clock.advance(100);
+      }
+
+      const read = { key: Uint8Array.of(1), serializable: true };
+      const local = [
+        request("/etcdserverpb.KV/Range", { message: encode("RangeRequest", read) }),
+        request("/etcdserverpb.KV/Txn", {
+          message: encode("TxnRequest", { success: [{ request_range: read }] }),
+        }),
+        request("/etcdserverpb.Cluster/MemberList"),
+        request("/etcdserverpb.Maintenance/Status"),
+        request("/etcdserverpb.Maintenance/Defragment"),
+      ];
+      for (const { outcome, path } of local) assert.deepEqual(outcome, ["served"], path);
+    });
+  }
+
+  it("wait for an election, and are then served but never redirected", async () => {
+    const { member, clock, request } = await setUp("leaderless");
+    const [call, cancelled] = [request(put), request(put)];
+    await clock.advance(900);
+    assert.equal(member.availability.problem, undefined);
+
+    cancelled.cancel();
+    member.recover();
+    clock.runIteration();
+    assert.deepEqual(call.outcome, ["served"]);
+
+    member.loseLeader();
+    await clock.advance(10_000);
+    assert.deepEqual([call.outcome, cancelled.outcome], [["served"], []]);
+  });
+
+  it("are not served after a redirect, which leaves them most of their time", async () => {
+    const { member, clock, request } = await setUp("leaderless");
+    const call = request(put, { timeoutMs: 400 });
+    await clock.advance(100);
+    member.recover();
+    await clock.advance(100);
+    assert.deepEqual(call.outcome, ["noConnection"]);
+  });
+
+  for (const timeoutMs of [undefined, 60_000]) {
+    it(`outlast an outage of 50 s within 100 attempts, with a timeout of ${timeoutMs}`, async () => {
+      const { member, clock, request, retry } = await setUp("leaderless");
+      await clock.advance(5_000);
+      const deadlineMs = timeoutMs && clock.monotonicMs() + timeoutMs;
+      clock.after(50_000, () => member.recover());
+
+      const attempt = () => request(put, { timeoutMs: deadlineMs && deadlineMs - clock.monotonicMs() });
+      assert.deepEqual(await retry(attempt), ["served"]);
+    });
+  }
+
+  it("get `no leader` if they require one and find no other member", async () => {
+    const { request, retry } = await setUp("leaderless");
+    assert.deepEqual(await retry(() => request(put, { requiresLeader: true })), ["noLeader"]);
+  });
+
+  it("of other clients wait for the request timeout, and get the real error over HTTP", async () => {
+    const { clock, request } = await setUp("leaderless");
+    await clock.advance(6_900);
+    assert.deepEqual(request(put, { client: "other gRPC" }).outcome, ["served"]);
+
+    await clock.advance(100);
+    assert.deepEqual(request(put, { client: "other gRPC" }).outcome, ["noConnection"]);
+    assert.deepEqual(request(put, { client: "HTTP" }).outcome, ["noLeader"]);
+  });
+
+  it("are served if they are internal or in-process", async () => {
+    const { request } = await setUp("stuck");
+    assert.deepEqual(request(put, { parentPath: "/v3lockpb.Lock/Lock" }).outcome, ["served"]);
+    assert.deepEqual(request(put, { client: "in-process" }).outcome, ["served"]);
+  });
+
+  for (const log of [{ isDispensable: false }, { isLeader: true }]) {
+    it(`are served if no peer could do better: ${JSON.stringify(log)}`, async () => {
+      const { member, request } = await setUp("behind");
+      member.change(log);
+      assert.deepEqual(request(put).outcome, ["served"]);
+    });
+  }
+
+  it("keep the real error of a full disk over HTTP, and if all disks are full", async () => {
+    const { member, request } = await setUp("healthy");
+    const reasonFor = (caller: Caller) => member.availability.diskFullError(fakeCall(put, caller)).reason;
+    member.diskSpace.isFull = true;
+    assert.deepEqual([reasonFor({}), reasonFor({ client: "HTTP" })], ["noConnection", "noSpace"]);
+    assert.deepEqual(request("/etcdserverpb.KV/DeleteRange").outcome, ["served"]);
+
+    member.peerSpace.mayHaveSpace = false;
+    assert.equal(reasonFor({}), "noSpace");
+    assert.equal(member.availability.problem, undefined);
+  });
+});
+
+describe("streams on a member that cannot serve", () => {
+  it("move if their client resumes them, keep-alives first", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const [renewals, events] = [open(keepAlive), open(watch, { requiresLeader: true })];
+    const other = open(watch, { client: "other gRPC" });
+    member.loseLeader();
+    await clock.advance(500);
+    assert.deepEqual([renewals.outcome, events.outcome], [["served", "noConnection"], ["served"]]);
+
+    await clock.advance(10_000);
+    assert.deepEqual([events.outcome, other.outcome], [["served", "noConnection"], ["served"]]);
+  });
+
+  it("of other clients that require a leader fail after three election timeouts without one", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const call = open(watch, { client: "other gRPC", requiresLeader: true });
+    await clock.advance(5_000);
+    member.loseLeader();
+    await clock.advance(2_800);
+    assert.deepEqual(call.outcome, ["served"]);
+
+    await clock.advance(400);
+    assert.deepEqual(call.outcome, ["served", "noLeader"]);
+  });
+
+  it("of every client end where etcd would have exited, a waiting lock without an invitation to retry", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const [events, lock] = [open(watch, { client: "other gRPC" }), open("/v3lockpb.Lock/Lock")];
+    member.change({ isStuck: true });
+    await clock.advance(200);
+    assert.deepEqual([events.outcome[1], lock.outcome[1]], ["noConnection", "unhealthy"]);
+  });
+
+  it("do not get `no leader` during a leader change or a start", async () => {
+    const changing = await setUp("leaderless");
+    assert.deepEqual(changing.open(watch, { client: "other gRPC", requiresLeader: true }).outcome, [
+      "served",
+    ]);
+
+    const { open, retry } = await setUp("starting");
+    assert.deepEqual(await retry(() => open(watch, { requiresLeader: true })), ["noConnection"]);
+  });
+
+  it("are treated as in etcd if they find no other member", async () => {
+    const { open, retry } = await setUp("leaderless");
+    assert.deepEqual(await retry(() => open(watch, { requiresLeader: true })), ["noLeader"]);
+    assert.deepEqual(await retry(() => open(watch)), ["served"]);
+  });
+
+  it("are no longer monitored once closed", async () => {
+    const { clock, redirector, open } = await setUp("healthy");
+    const idleTimers = clock.pendingTimers;
+    const calls = [open(watch), open(watch), open(watch)];
+    calls[0]!.isOver = true;
+    calls[1]!.cancel();
+    await clock.advance(1_000);
+    assert.equal(redirector.monitored, 1);
+
+    calls[2]!.isOver = true;
+    await clock.advance(10_000);
+    assert.deepEqual([redirector.monitored, clock.pendingTimers], [0, idleTimers]);
+  });
+});

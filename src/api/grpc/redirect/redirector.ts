@@ -1,0 +1,130 @@
+/** Carries out `RedirectPolicy`: holds and rejects new calls, and ends open ones. */
+
+import type { Timer } from "../../../lib/clock.ts";
+import { YieldingQueue } from "../../../lib/yielding-queue.ts";
+import type { GrpcCall } from "../../../transport/grpc.ts";
+import { statusOf } from "../handler.ts";
+import { type RedirectingServer, RedirectPolicy, type Rejection } from "./policy.ts";
+
+/** While the member is healthy, the open calls are checked only at this interval, to forget those that have completed. */
+const healthySweepMs = 10_000;
+
+export class Redirector {
+  readonly #server: RedirectingServer;
+  readonly #policy: RedirectPolicy;
+  /** Held calls, which count against the request budget, and the functions that continue them. */
+  readonly #held = new Map<GrpcCall, { readonly timer: Timer; readonly resume: () => void }>();
+  readonly #releases: YieldingQueue<GrpcCall>;
+  /** Long-lived calls, and the times at which they were opened. */
+  readonly #open = new Map<GrpcCall, number>();
+  readonly #sweep: YieldingQueue<GrpcCall>;
+  #isPolling = false;
+  #sweptMs = 0;
+  #openedSinceSweep = 0;
+
+  constructor(server: RedirectingServer) {
+    const { clock, availability } = server;
+    this.#server = server;
+    this.#policy = new RedirectPolicy(server);
+    this.#releases = new YieldingQueue(clock, (call) => this.#release(call));
+    this.#sweep = new YieldingQueue(clock, (call) => this.#check(call));
+
+    availability.watch(() => {
+      if (this.#policy.isRedirecting || this.#held.size === 0) return;
+      clock.nextIteration(() => this.#releases.add([...this.#held.keys()]));
+    });
+  }
+
+  /** The number of long-lived calls that are being monitored. */
+  get monitored(): number {
+    return this.#open.size;
+  }
+
+  /** Either calls `serve`, possibly later, or fails the call, but never both. */
+  admitRequest(call: GrpcCall, message: Uint8Array, serve: () => void): void {
+    const rejection = this.#policy.forRequest(call, message);
+    if (rejection === undefined) serve();
+    else this.#reject(call, rejection, () => this.admitRequest(call, message, serve));
+  }
+
+  /** Returns whether a new stream may be served. Otherwise fails it, possibly later. */
+  admitStream(call: GrpcCall): boolean {
+    const rejection = this.#policy.forNewStream(call);
+    if (rejection === undefined) return true;
+
+    this.#reject(call, rejection, () => call.fail(rejection.error));
+    return false;
+  }
+
+  /** Ends a long-lived call when this member can no longer serve it. */
+  monitor(call: GrpcCall): void {
+    this.#open.set(call, this.#server.clock.monotonicMs());
+    this.#openedSinceSweep++;
+    call.onCancel(() => this.#open.delete(call));
+    if (!this.#isPolling) this.#schedulePoll();
+  }
+
+  #reject(call: GrpcCall, { error, holdMs }: Rejection, resume: () => void): void {
+    if (holdMs < 1) {
+      call.fail(error);
+      return;
+    }
+
+    const timer = this.#server.clock.after(holdMs, () => {
+      if (this.#take(call) !== undefined) call.fail(error);
+    });
+    this.#held.set(call, { timer, resume });
+    call.onCancel(() => this.#take(call));
+  }
+
+  /** Ends a hold. Only the first caller gets a result, so a call that is served cannot also be redirected. */
+  #take(call: GrpcCall): (() => void) | undefined {
+    const held = this.#held.get(call);
+    this.#held.delete(call);
+    held?.timer.cancel();
+    return held?.resume;
+  }
+
+  #release(call: GrpcCall): void {
+    const resume = this.#take(call);
+    try {
+      resume?.();
+    } catch (error) {
+      call.fail(statusOf(error));
+    }
+  }
+
+  #schedulePoll(): void {
+    const { clock, settings } = this.#server;
+    this.#isPolling = this.#open.size > 0;
+    if (!this.#isPolling) return;
+
+    clock.after(2 * settings.tickMs, () => {
+      this.#poll(clock.monotonicMs());
+      this.#schedulePoll();
+    });
+  }
+
+  #poll(nowMs: number): void {
+    const { hasLeader, log } = this.#server;
+    const isHealthy = hasLeader && log.isStuck !== true && !this.#policy.isRedirecting;
+    const hasChurn = 2 * this.#openedSinceSweep > this.#open.size;
+    const isDue = !isHealthy || hasChurn || nowMs - this.#sweptMs >= healthySweepMs;
+    if (!isDue || !this.#sweep.isEmpty) return;
+
+    this.#sweptMs = nowMs;
+    this.#openedSinceSweep = 0;
+    this.#sweep.add([...this.#open.keys()]);
+  }
+
+  #check(call: GrpcCall): void {
+    const openedMs = this.#open.get(call);
+    if (openedMs === undefined || call.isOver === true) {
+      this.#open.delete(call);
+      return;
+    }
+
+    const error = this.#policy.forOpenCall(call, this.#server.clock.monotonicMs() - openedMs);
+    if (error !== undefined) call.fail(error);
+  }
+}
