@@ -99,6 +99,7 @@ export class CtlCall {
   /** Logs a failed attempt. It is awaited so that the log line precedes the command's own error message. */
   async #logFailedAttempt(attempt: FailedAttempt, { endpoints }: ClientOptions): Promise<void> {
     this.#hints.lastReason = attempt.error.reason;
+    this.#hints.wasRedirected ||= attempt.error.reason === "noConnection";
     if (!this.#hints.isWaiting || (this.#hints.isEager && !this.flags.bool("debug"))) return;
     const { logFailedAttempt } = await import("./failed-attempt.ts");
     logFailedAttempt(this.io, attempt, endpoints, this.loggerName);

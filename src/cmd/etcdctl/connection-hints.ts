@@ -19,6 +19,8 @@ const statusMs = 1_000;
 /** Overrides for the clients that make diagnostic calls. */
 const anonymous = { user: undefined, token: undefined, onConnect: undefined };
 
+const redirected =
+  "the member responds, but cannot serve this request: list the other members in --endpoints, and run `etclite ctl status` for the cause";
 const notLoggedIn =
   "authentication is enabled and no user was given: pass --user NAME with a non-empty password";
 
@@ -42,6 +44,8 @@ export class ConnectionHints {
   isWaiting = true;
   /** The reason of the most recent failed call. */
   lastReason: ErrorReason | undefined;
+  /** Whether a member has sent a call to its peers. */
+  wasRedirected = false;
   /** Hints already printed while waiting. */
   readonly #printed = new Set<string>();
 
@@ -80,7 +84,7 @@ export class ConnectionHints {
     // A canceled watch is not a failed call, so its reason is known only from the text.
     const isAnonymous = this.lastReason === "userEmpty" || parseReason(message, ["userEmpty"]);
     if (this.isEager && isAnonymous) found.push(notLoggedIn);
-    const hasWaited = /deadline exceeded|canceled|timed out|no leader|unhealthy/.test(message);
+    const hasWaited = /deadline exceeded|canceled|timed out|no leader|no connection|unhealthy/.test(message);
     for (const client of this.#clients) {
       if (!client.isConnected)
         found.push(...(await this.#diagnoseAll(client, hasWaited)).map(({ text }) => text));
@@ -89,6 +93,7 @@ export class ConnectionHints {
       const connected = this.#clients.find(({ isConnected }) => isConnected);
       const hint = connected && (await noLeader(connected.options));
       if (hint !== undefined) found.push(hint);
+      else if (this.wasRedirected) found.push(redirected);
     }
     return [...new Set(found)];
   }
