@@ -73,7 +73,7 @@ export class RedirectPolicy {
 
     if (followsRedirects(call)) {
       const retriedMs = this.#retries.record(call, message);
-      if (asEtcd !== undefined && this.#hasNoOtherMember(retriedMs)) return asEtcd;
+      if (asEtcd !== undefined && this.#hasNoOtherMember(call, retriedMs)) return asEtcd;
 
       const backoffMs = Math.min(retryHoldFraction * retriedMs, retryHoldMsMax);
       const deadlineMs = deadlineFraction * (call.timeoutMs ?? Number.POSITIVE_INFINITY);
@@ -90,7 +90,7 @@ export class RedirectPolicy {
     const { log, settings } = this.#server;
     if (this.#mayRedirect(call) && this.#movesStream(call)) {
       const retriedMs = this.#retries.record(call, noBytes);
-      const isStranded = followsRedirects(call) && this.#hasNoOtherMember(retriedMs);
+      const isStranded = followsRedirects(call) && this.#hasNoOtherMember(call, retriedMs);
 
       // clientv3's KeepAliveOnce retries without any backoff.
       if (!isStranded) return this.#redirect(call, Math.min(retryHoldFraction * retriedMs, settings.tickMs));
@@ -115,7 +115,7 @@ export class RedirectPolicy {
     if (!this.#mayRedirect(call) || !this.#movesStream(call))
       return log.leaderAgeMs >= graceMs ? this.#leaderError(call) : undefined;
 
-    // A stream that was admitted during the impairment had found no other member, and looks for one less often.
+    // A stream that was admitted during the impairment had found no other member, and searches for one less often.
     const { ageMs } = availability;
     const isUrgent = call.path !== watchPath && openMs >= ageMs;
     const stayMs = isUrgent ? keepAliveGraceTicks * settings.tickMs : graceMs;
@@ -153,8 +153,11 @@ export class RedirectPolicy {
   }
 
   /** Whether a client has returned for so long that it gets the response of an etcd member, if there would be one. */
-  #hasNoOtherMember(retriedMs: number): boolean {
-    return !this.#isDown && retriedMs >= electionTimeoutMs(this.#server.settings);
+  #hasNoOtherMember({ timeoutMs }: GrpcCall, retriedMs: number): boolean {
+    if (this.#isDown) return false;
+
+    const isHalfOver = timeoutMs !== undefined && retriedMs >= timeoutMs;
+    return isHalfOver || retriedMs >= electionTimeoutMs(this.#server.settings);
   }
 
   #lacksLeaderFor(call: GrpcCall): boolean {

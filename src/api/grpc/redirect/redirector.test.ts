@@ -158,6 +158,14 @@ describe("requests to a member that cannot serve", () => {
     assert.deepEqual(await retry(() => request(put, { requiresLeader: true })), ["noLeader"]);
   });
 
+  it("get `no leader` before a short deadline", async () => {
+    const { clock, request, retry } = await setUp("leaderless");
+    const deadlineMs = clock.monotonicMs() + 500;
+    const attempt = () => request(put, { requiresLeader: true, timeoutMs: deadlineMs - clock.monotonicMs() });
+    assert.deepEqual(await retry(attempt), ["noLeader"]);
+    assert.ok(clock.monotonicMs() < deadlineMs);
+  });
+
   it("of other clients wait for the request timeout, and get the real error over HTTP", async () => {
     const { clock, request } = await setUp("leaderless");
     await clock.advance(6_900);
