@@ -4,8 +4,11 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { eventually } from "../../../test/framework/report.ts";
 import { Client } from "../../client/client.ts";
+import { check } from "../../client/methods/health.ts";
 import { put as putMethod, range } from "../../client/methods/kv.ts";
+import { HealthCheckResponse_ServingStatus as Status } from "../../codec/gen/services.ts";
 import { ConfigError } from "../../config/config.ts";
 import { EtcdCluster } from "./cluster.ts";
 import type { EtcdClusterOptions } from "./options.ts";
@@ -173,6 +176,37 @@ describe("a fault", { timeout: 120_000 }, () => {
       await assert.rejects(read(endpoint, { timeoutMs: 100 }));
       await cluster.restore();
       assert.equal(await read(endpoint), "new");
+    }));
+
+  it("a partitioned member is not ready, and its writes are applied once by its peers", () =>
+    withCluster({ members: 3 }, async (cluster) => {
+      const endpoint = endpointOf(cluster, await cluster.partition("follower"));
+      const isolated = new Client({ endpoints: [endpoint] });
+      const reasons = new Set<string | undefined>();
+      const client = new Client({
+        endpoints: cluster.endpoints,
+        onFailedAttempt: ({ error }) => reasons.add(error.reason),
+      });
+      const untilStatus = (status: Status) =>
+        eventually(
+          "the health status changes",
+          async () => (await isolated.unary(check, {})).status === status,
+        );
+      try {
+        await untilStatus(Status.NOT_SERVING);
+        assert.match(await (await fetch(`${endpoint}/readyz`)).text(), /this member has no leader/);
+
+        const key = Buffer.from("counted");
+        let count = 0n;
+        for (; !reasons.has("noConnection"); count++) await client.unary(putMethod, { key });
+
+        await cluster.restore();
+        await untilStatus(Status.SERVING);
+        assert.equal((await isolated.unary(range, { key })).kvs[0]!.version, count);
+      } finally {
+        isolated.close();
+        client.close();
+      }
     }));
 
   it("delay adds latency, and invalid faults are rejected", () =>

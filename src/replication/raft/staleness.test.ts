@@ -33,6 +33,7 @@ function setUp() {
   const staleness = new Staleness({ node, machine, clock: { wallMs: () => nowMs } });
   return {
     node,
+    machine,
     staleness,
     probes,
     /** Advances time without ticks, as if the process were suspended. */
@@ -75,6 +76,13 @@ describe("staleness", () => {
     assert.equal(staleness.isBehind(), true);
     apply(12);
     assert.equal(staleness.isBehind(), false);
+  });
+
+  it("falls behind if the leader sends heartbeats but does not receive its proposals", () => {
+    const { staleness, machine, pass } = caughtUp();
+    machine.proposals.count = 1;
+    pass(8_000);
+    assert.equal(staleness.lagMs, 8_000);
   });
 
   it("sends no probes while there are no writes and the leader is in contact", () => {

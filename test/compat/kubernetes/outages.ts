@@ -100,6 +100,7 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
       240_000,
     );
   }
+  await report.check("the API server notices the loss of the quorum", () => quorumLoss(context), 240_000);
   await report.check("a second API server sees what the first one wrote", () => secondApi(context), 240_000);
   await api.stop();
   await stopStore(members);
@@ -191,6 +192,30 @@ async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round
   watch.close();
   assert.ok(writer.longestMs < 30_000, `no write for ${writer.longestMs} ms`);
   console.log(writer.summary());
+}
+
+/** The remaining member redirects its clients, and must still end the watches of one that finds no other member. */
+async function quorumLoss(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const { client } = api;
+  const path = (await namespace(context, "quorum"))("configmaps");
+  const watch = client.watch(path, { resourceVersion: (await client.list(path)).metadata.resourceVersion });
+  await client.create(path, configMap("before"));
+  await watch.until("the watch is established", ({ object }) => object.metadata.name === "before");
+
+  const isReady = async () => (await client.send("GET", "/readyz")).status === 200;
+  const limits = { timeoutMs: 60_000, intervalMs: 200 };
+  const lost = members.slice(1);
+  await Promise.all(lost.map(({ server }) => server.kill()));
+  const startMs = performance.now();
+  await eventually("the API server ends its clients' watches", () => watch.ended !== undefined, limits);
+  console.log(`the watch ended after ${Math.round(performance.now() - startMs)} ms`);
+  assert.match(api.process.log(), /etcdserver: no leader/);
+  await eventually("the API server is not ready", async () => !(await isReady()), limits);
+
+  await Promise.all(lost.map((member) => world.restart(member, members)));
+  await eventually("the API server is ready again", isReady, limits);
+  await client.create(path, configMap("after"));
 }
 
 /** Asserts that every acknowledged write exists and that the watch received it exactly once. */
