@@ -13,7 +13,7 @@ async function started(size: number, isAuto: boolean, hasWitness = false) {
   const left: SimMember[] = [];
   const onFatal = (member: SimMember, error: Error) => {
     if (!(error instanceof CorruptionError)) cluster.fatal.push({ member, error });
-    if (cluster.servers.filter((server) => server.servesAll).length < size)
+    if (cluster.servers.filter((server) => server.hasLeader && !server.isLearner).length < size)
       cluster.fatal.push({ member, error: new Error("left an incomplete cluster") });
     left.push(member);
     member.crash("kill");
