@@ -12,10 +12,14 @@ export type CutKind = "hold" | "reset";
 const headerPattern = /x-server-from:\s*([0-9a-f]+)/i;
 /** Maximum number of bytes searched for the header that identifies the dialer. */
 const headBytesMax = 4096;
+/** A throttled connection forwards at most this many bytes at a time. */
+const burstBytesMax = 16 * 1024;
 
 export class PeerNetwork {
   /** Partitioned directions, keyed by "from>to". */
   readonly #cuts = new Map<string, CutKind>();
+  /** Bytes per second, by the name of the receiving member. */
+  readonly #rates = new Map<string | undefined, number>();
   readonly #links = new Set<Link>();
   readonly #servers: Server[] = [];
   readonly #names = new Map<string, string>();
@@ -63,7 +67,18 @@ export class PeerNetwork {
     this.#refresh();
   }
 
+  /** Limits the rate at which each connection delivers to the member `to`, until `healAll`. */
+  throttle(to: string, bytesPerSecond: number): void {
+    this.#rates.set(to, bytesPerSecond);
+    this.#refresh();
+  }
+
+  rateOf(to: string | undefined): number | undefined {
+    return this.#rates.get(to);
+  }
+
   healAll(): void {
+    this.#rates.clear();
     this.#cuts.clear();
     this.#refresh();
   }
@@ -125,6 +140,8 @@ class Link {
       this.destroy();
       return;
     }
+    this.#forward.bytesPerSecond = this.#network.rateOf(this.#to);
+    this.#backward.bytesPerSecond = this.#network.rateOf(from);
     this.#forward.hold(there !== undefined);
     this.#backward.hold(back !== undefined);
   }
@@ -143,7 +160,9 @@ class Pipe {
   #full = false;
   #waiting: Buffer[] = [];
   #ended = false;
+  #isPacing = false;
   isOver = false;
+  bytesPerSecond: number | undefined;
 
   constructor(
     source: Socket,
@@ -194,12 +213,33 @@ class Pipe {
     this.#flow();
   }
 
+  get #isBlocked(): boolean {
+    return this.#held || this.#full || this.#isPacing;
+  }
+
+  /** Takes the next bytes to forward. If the pipe is throttled, blocks it for their transmission time. */
+  #take(): Buffer {
+    const chunk = this.#waiting.shift()!;
+    if (this.bytesPerSecond === undefined) return chunk;
+
+    const burst = chunk.subarray(0, burstBytesMax);
+    if (burst.length < chunk.length) this.#waiting.unshift(chunk.subarray(burst.length));
+
+    const transmissionMs = (1000 * burst.length) / this.bytesPerSecond;
+    this.#isPacing = true;
+    setTimeout(() => {
+      this.#isPacing = false;
+      this.#flow();
+    }, transmissionMs);
+    return burst;
+  }
+
   #flow(): void {
     if (this.isOver) return;
-    while (!this.#held && !this.#full && this.#waiting.length > 0) {
-      this.#full = !this.#target.write(this.#waiting.shift()!);
+    while (!this.#isBlocked && this.#waiting.length > 0) {
+      this.#full = !this.#target.write(this.#take());
     }
-    if (this.#held || this.#full) this.#source.pause();
+    if (this.#isBlocked) this.#source.pause();
     else this.#source.resume();
     if (this.#ended && !this.#held && this.#waiting.length === 0) {
       this.isOver = true;

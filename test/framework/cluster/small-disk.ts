@@ -11,26 +11,32 @@ const chunk = Buffer.alloc(1024 * 1024);
 
 export class SmallDisk {
   readonly #dir: string;
+  readonly #image: string;
   readonly #onExit = () => spawnSync("umount", ["--lazy", this.#dir]);
 
-  private constructor(dir: string) {
+  private constructor(dir: string, image: string) {
     this.#dir = dir;
+    this.#image = image;
     // Unmount before the exit handler that removes the parent directory runs.
     process.prependOnceListener("exit", this.#onExit);
   }
 
-  /** An ext4 disk's image is `<dir>.img`. Rejects with the output of `mount` if mounting is not permitted. */
-  static async mount(dir: string, sizeBytes: number, type: "tmpfs" | "ext4" = "tmpfs"): Promise<SmallDisk> {
+  /** An ext4 disk is stored in the file `image`. Rejects with the output of `mount` if mounting is not permitted. */
+  static async mount(
+    dir: string,
+    sizeBytes: number,
+    type: "tmpfs" | "ext4" = "tmpfs",
+    image = `${dir}.img`,
+  ): Promise<SmallDisk> {
     mkdirSync(dir, { recursive: true });
     if (type === "tmpfs") {
       await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
     } else {
-      const image = `${dir}.img`;
       // Without blocks reserved for root, which would hide a full disk from a server that runs as root.
       await mustExec("mkfs.ext4", ["-q", "-m", "0", image, `${sizeBytes / 1024}k`]);
       await mustExec("mount", ["-o", "loop", image, dir]);
     }
-    return new SmallDisk(dir);
+    return new SmallDisk(dir, image);
   }
 
   /** Fills the disk until about `leftBytes` are free. The file system allocates whole pages. */
@@ -62,7 +68,7 @@ export class SmallDisk {
   /** Unmounts the disk, which must no longer be in use, and drops its contents. */
   async discard(): Promise<void> {
     await mustExec("umount", [this.#dir]);
-    await rm(`${this.#dir}.img`, { force: true });
+    await rm(this.#image, { force: true });
     process.removeListener("exit", this.#onExit);
   }
 

@@ -1,9 +1,8 @@
 /** Cross-checks the suite's own linearizability checker with porcupine, which etcd's robustness tests use. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { mustExec } from "../../framework/exec.ts";
 import type { RegisterCall } from "../../framework/linearizability/history.ts";
-import { buildGoBinary } from "../../framework/tools.ts";
+import { verdictsOn } from "../../framework/linearizability/porcupine.ts";
 
 /** Minimum fraction of histories that porcupine must decide before its timeout. */
 const decidedFractionMin = 0.9;
@@ -28,12 +27,6 @@ export async function checkWithPorcupine(file: string): Promise<void> {
     "injected stale reads were not detected",
   );
   console.log(`porcupine rejects ${injected.length} injected stale reads`);
-}
-
-async function verdictsOn(histories: readonly string[]): Promise<string[]> {
-  const binary = await buildGoBinary("test/tools/porcupine");
-  const { stdout } = await mustExec(binary, [], { input: histories.join("\n"), timeoutMs: 3_600_000 });
-  return stdout.trimEnd().split("\n");
 }
 
 /**
