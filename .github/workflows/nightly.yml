@@ -18,6 +18,7 @@ jobs:
         # `suite` is the name and its options. `apt` lists packages that the runner lacks. `release` builds dist/release first.
         include:
           - suite: admission
+          - suite: availability
           - suite: backup
             apt: rclone fuse3
           - suite: browser

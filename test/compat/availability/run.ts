@@ -1,0 +1,110 @@
+/** Applies the same faults to etcd and to etclite, and fails where etclite's clients do worse. See DESIGN.md. */
+import assert from "node:assert/strict";
+import { rm } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { Random, seedFrom } from "../../framework/random.ts";
+import { Report, skip } from "../../framework/report.ts";
+import { setUpSuite } from "../../framework/suite.ts";
+import { tool } from "../../framework/tools.ts";
+import { prepareLibraries } from "./client-process.ts";
+import { describeErrors, describeRound, guideTable, type Round, shortfalls } from "./comparison.ts";
+import { assertExactlyOnce, churn } from "./exactly-once.ts";
+import { type Fault, faults } from "./faults.ts";
+import { runTrial, type TrialOptions } from "./trial.ts";
+
+const names = ["churn", ...faults.map(({ name }) => name)];
+const { options, binary, dir } = setUpSuite(
+  "availability",
+  {
+    only: { type: "string", default: names.join() },
+    rounds: { type: "string", default: "6" },
+    parallel: { type: "string", default: String(availableParallelism()) },
+    cycles: { type: "string", default: "3" },
+    seed: { type: "string" },
+  },
+  `  --only LIST     any of ${names.join()}
+  --rounds N      the number of rounds in which etclite must be worse to fail (default: 6)
+  --parallel N    the number of faults that run at the same time (default: one per CPU)
+  --cycles N      how often churn goes through the sick states, in about 45 s each (default: 3)
+  --seed N        selects churn's victims and durations`,
+);
+const selected = options.only.split(",");
+for (const name of selected)
+  assert.ok(names.includes(name), `--only takes any of ${names.join()}, not ${name}`);
+
+const checkTimeoutMs = 3_600_000;
+const etcdBinary = await tool("etcd");
+const libraries = await prepareLibraries();
+const report = new Report();
+const results = new Map(faults.map((fault) => [fault, [] as Round[]]));
+
+async function trial(fault: Fault, label: string, overrides: Partial<TrialOptions> = {}) {
+  const mountsDisks = fault.diskBytes !== undefined || fault.needsPausableDisk;
+  if (mountsDisks && process.getuid?.() !== 0) skip("mounting a disk requires root");
+
+  const trialDir = join(dir, `${fault.name}-${label}`);
+  const result = await runTrial(fault, {
+    dir: trialDir,
+    binary,
+    etcdBinary,
+    libraries,
+    intervalMs: 900,
+    ...overrides,
+  });
+  if (!options.keep) await rm(trialDir, { recursive: true });
+  return result;
+}
+
+async function compare(fault: Fault): Promise<void> {
+  const rounds = results.get(fault)!;
+  for (let number = 1; ; number++) {
+    const trials = [
+      trial(fault, `${number}-etcd`, { binary: etcdBinary }),
+      trial(fault, `${number}-etclite`),
+    ] as const;
+    // If one trial fails, the other must still release its disks.
+    await Promise.allSettled(trials);
+    const [etcd, etclite] = await Promise.all(trials);
+    rounds.push({ etcd, etclite });
+    console.log(`\n${fault.name}, round ${number}\n${describeRound({ etcd, etclite })}`);
+
+    for (const result of etclite) {
+      if (!result.library.resendsWrites) await assertExactlyOnce(result);
+    }
+
+    const found = shortfalls(fault, rounds);
+    if (found.length === 0) return;
+    assert.ok(number < Number(options.rounds), `etclite is worse in every round:\n${found.join("\n")}`);
+  }
+}
+
+async function checkChurn(): Promise<void> {
+  const seed = seedFrom(options.seed);
+  console.log(`churn: seed ${seed}`);
+  const fault = churn(Number(options.cycles), new Random(seed));
+  // Frequent calls make it likely that some are in flight whenever a member changes its state.
+  const load = { libraries: libraries.filter(({ resendsWrites }) => !resendsWrites), intervalMs: 200 };
+
+  for (const result of await trial(fault, "etclite", load)) {
+    const { library, counts } = result;
+    console.log(
+      [`churn, ${library.name}: ${JSON.stringify(counts)}`, ...describeErrors("etclite", result)].join("\n"),
+    );
+    await assertExactlyOnce(result);
+    assert.equal(counts["missed events"], 0, `${library.name} has missed events`);
+  }
+}
+
+const queue = selected.values();
+async function runQueued(): Promise<void> {
+  for (const name of queue) {
+    const fault = faults.find((candidate) => candidate.name === name);
+    await report.check(name, fault ? () => compare(fault) : checkChurn, checkTimeoutMs);
+  }
+}
+await Promise.all(Array.from({ length: Number(options.parallel) }, runQueued));
+
+const measured = new Map([...results].filter(([, rounds]) => rounds.length > 0));
+if (measured.size > 0) console.log(`\n${guideTable(measured)}\n`);
+report.finish();

@@ -1,0 +1,160 @@
+/** One trial: a new cluster of three members, the clients of each library, and one fault. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Cluster } from "../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { PausableDisk } from "../../framework/cluster/pausable-disk.ts";
+import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
+import { eventually, retryUntilSuccess } from "../../framework/report.ts";
+import { type Event, eventOf } from "../../framework/test-client.ts";
+import { ClientProcess, type Library } from "./client-process.ts";
+import {
+  type ClientRecord,
+  type Counts,
+  callsOf,
+  countClient,
+  hasFailed,
+  type Period,
+  sumCounts,
+  timeoutMs,
+} from "./counts.ts";
+import { diskBytes, type Fault, makeLeader, type Site } from "./faults.ts";
+import { nowMs } from "./workload.ts";
+
+export interface TrialOptions {
+  readonly dir: string;
+  /** The server of this trial. */
+  readonly binary: string;
+  readonly etcdBinary: string;
+  readonly libraries: readonly Library[];
+  /** The time between a client's calls. */
+  readonly intervalMs: number;
+}
+
+export interface LibraryResult {
+  readonly library: Library;
+  readonly records: readonly ClientRecord[];
+  readonly counts: Counts;
+}
+
+/** Per library. If each picks a member at random, the victim has one of their watches in 97% of the trials. */
+const earlyClientCount = 9;
+/** These connect during the fault. */
+const lateClientCount = 3;
+const ttlSeconds = 10;
+/** The time that a victim has to notice a fault. */
+const noticeMs = 10_000;
+/** How long the fault lasts after that. It exceeds `timeoutMs`, or the repair would rescue all calls that hang. */
+const noticedMs = 10_000;
+const recoveryMs = 2_000;
+
+/** Resolves to a result for each library, in the order of `options.libraries`. Also writes them to `results.json`. */
+export async function runTrial(fault: Fault, options: TrialOptions): Promise<LibraryResult[]> {
+  const { dir, libraries, intervalMs } = options;
+  await using cleanup = new AsyncDisposableStack();
+  const site = await startSite(fault, options, cleanup);
+
+  const settings = { endpoints: site.cluster.urls, intervalMs, timeoutMs, ttlSeconds };
+  const processes = libraries.map((library) => new ClientProcess(library, settings));
+  for (const clients of processes) cleanup.defer(() => clients.kill());
+  await Promise.all(processes.map(startEarlyClients));
+  for (const clients of processes) assertUndisturbed(clients);
+
+  const noticed: Period = { fromMs: 0, toMs: 0 };
+  await fault.apply(site, async () => {
+    await sleep(noticeMs);
+    noticed.fromMs = nowMs();
+    const connecting = processes.map((clients) => clients.addClients(lateClientCount));
+    await Promise.all([...connecting, sleep(noticedMs), fault.isSickState && assertSick(site.victim)]);
+    noticed.toMs = nowMs();
+  });
+
+  await Promise.all(site.cluster.members.map((member) => member.ready()));
+  await sleep(recoveryMs);
+  await Promise.all(processes.map((clients) => clients.stopCalls()));
+
+  const history = await readHistory(await site.cluster.waitForLeader());
+  const collect = () => processes.map((clients) => resultOf(clients, history, noticed));
+  const areEventsMissing = () => collect().some(({ counts }) => counts["missed events"] > 0);
+  const deadlineMs = nowMs() + timeoutMs;
+  while (areEventsMissing() && nowMs() < deadlineMs) await sleep(500);
+
+  const results = collect();
+  const withoutLeases = (name: string, value: unknown) => (name === "lease" ? undefined : value);
+  writeFileSync(join(dir, "results.json"), JSON.stringify({ noticed, results }, withoutLeases));
+  return results;
+}
+
+async function startSite(
+  fault: Fault,
+  { dir, binary, etcdBinary }: TrialOptions,
+  cleanup: AsyncDisposableStack,
+): Promise<Site> {
+  const network = new PeerNetwork();
+  const cluster = await Cluster.create({ dir, binary, size: 3, network, diskBytes: fault.diskBytes });
+  const leader = cluster.members[0]!;
+  const victim = fault.hitsLeader ? leader : cluster.members[2]!;
+  if (fault.isMixed) leader.binary = etcdBinary;
+
+  const pausableDisk = fault.needsPausableDisk
+    ? await PausableDisk.mount(victim.dataDir, diskBytes)
+    : undefined;
+  cleanup.defer(() => pausableDisk?.discard());
+  cleanup.use(cluster);
+
+  // etcd has no such setting, and ignores it.
+  const limit = fault.memoryLimitBytes ? { "memory-limit": String(fault.memoryLimitBytes) } : {};
+  for (const member of cluster.members)
+    await cluster.startMember(member, "new", member === victim ? limit : {});
+  await cluster.ready();
+  await cluster.learnIds();
+  await makeLeader(cluster, leader);
+  return { cluster, network, victim, pausableDisk };
+}
+
+async function startEarlyClients(clients: ClientProcess): Promise<void> {
+  // Clients that are added while the process is loading would all make their calls at the same time.
+  await clients.addClients(1);
+  await clients.untilAllReport("lock");
+
+  await clients.addClients(earlyClientCount - 1);
+  await clients.untilAllReport("lock");
+  await clients.untilAllReport("event");
+}
+
+/** Failures that the fault has not caused would make the comparison meaningless. */
+function assertUndisturbed(clients: ClientProcess): void {
+  const calls = [...clients.observations.values()].flatMap((observations) => callsOf({ observations }));
+  const failed = calls.find(hasFailed);
+  assert.ok(
+    !failed,
+    `a call failed before the fault; if the host is overloaded, lower --parallel: ${JSON.stringify(failed)}`,
+  );
+}
+
+function assertSick({ client }: ClusterMember): Promise<void> {
+  return assert.rejects(client.put("probe", "", { timeoutMs }), "the fault had no effect on its victim");
+}
+
+/** Returns all changes that the cluster has applied. */
+async function readHistory({ client }: ClusterMember): Promise<Event[]> {
+  const lastRevision = await retryUntilSuccess("the cluster accepts a write", () => client.put("end", ""));
+  const history: Event[] = [];
+  const watch = client.watchAll(1, ({ events }) => history.push(...events.map(eventOf)));
+  await eventually("the history is read", () => (history.at(-1)?.revision ?? 0) >= lastRevision);
+  watch.cancel();
+  return history;
+}
+
+function resultOf(clients: ClientProcess, history: readonly Event[], noticed: Period): LibraryResult {
+  const deletions = history.filter(({ value }) => value === undefined);
+  const records = [...clients.observations].map(([key, observations]) => ({
+    observations,
+    applied: history.filter((event) => event.key === key),
+    wasLockDeleted: deletions.some((event) => event.key.startsWith(`${key}/lock`)),
+  }));
+  const counts = sumCounts(records.map((record) => countClient(record, noticed)));
+  return { library: clients.library, records, counts };
+}
