@@ -18,7 +18,7 @@ describe("a unary call", () => {
         const response = await client.response(id);
         assert.equal(response.status, "200");
         assert.deepEqual(response.headers, { ":status": "200", "content-type": "application/grpc" });
-        assert.deepEqual(response.trailers, { "grpc-status": "0" });
+        assert.deepEqual(response.trailers, { "grpc-status": "0", "grpc-message": "" });
         assert.deepEqual(grpcMessages(response.body), [message]);
       }
     }),
@@ -180,7 +180,7 @@ describe("content type and encoding", () => {
         client.unary(id, unaryPath, Buffer.from("b"));
         const response = await client.response(id);
         assert.deepEqual(response.headers, { ":status": "200", "content-type": "application/grpc" });
-        assert.deepEqual(response.trailers, { "grpc-status": "0" });
+        assert.deepEqual(response.trailers, { "grpc-status": "0", "grpc-message": "" });
       }
       const blocks = client.frames.filter(({ type, streamId }) => type === 1 && streamId === 3);
       assert.equal(blocks[0]!.payload[0], 0x20, "the table is emptied first");

@@ -22,30 +22,27 @@ const firstHeaders = Uint8Array.of(
   status200,
   ...literal(staticNameIndex.get("content-type")!, "content-type", plainContentType),
 );
-const firstTrailers = literal(0, "grpc-status", "0");
+const firstTrailers = Uint8Array.of(...literal(0, "grpc-status", "0"), ...literal(0, "grpc-message", ""));
 const literalHeaders = encodeFields([
   [":status", "200"],
   ["content-type", plainContentType],
 ]);
-const literalTrailers = encodeFields([["grpc-status", "0"]]);
+const literalTrailers = trailersFor(0, "");
 
 /**
  * The header blocks used by nearly all responses on a connection.
  *
- * The first response adds its content-type and grpc-status to the client's dynamic table, and nothing else is
- * ever added. From the second response on, each block is one or two bytes, which the client decodes by
+ * The first response adds its content-type and trailers to the client's dynamic table, and nothing else is
+ * ever added. From the second response on, each block is two bytes, which the client decodes by
  * lookup. A client that sets a table size below the default gets literals instead.
  *
  * Blocks must be sent in the order in which they were obtained.
  */
 export class ResponseBlocks {
-  /** Indices of the two fields in the client's table; 0 until they are added. */
+  /** Indices of content-type and grpc-status in the client's table; 0 until they are added. grpc-message has `trailersIndex - 1`. */
   headersIndex = 0;
   trailersIndex = 0;
-  /**
-   * Set once both fields are in the table. The blocks are then [status200, headersIndex | 0x80] and
-   * [trailersIndex | 0x80].
-   */
+  /** Set once all fields are in the table, so that both blocks consist of indices. */
   isSteady = false;
   #isLiteral = false;
 
@@ -59,12 +56,13 @@ export class ResponseBlocks {
     return firstHeaders;
   }
 
-  /** Returns the block for `grpc-status: 0`. */
+  /** Returns the block for `grpc-status: 0` and an empty `grpc-message`, without which eetcd does not recognize a success. */
   trailers(): Uint8Array {
     if (this.#isLiteral) return literalTrailers;
-    if (this.trailersIndex > 0) return Uint8Array.of(indexed | this.trailersIndex);
-    if (this.headersIndex > 0) this.headersIndex++;
-    this.trailersIndex = firstDynamicIndex;
+    if (this.trailersIndex > 0)
+      return Uint8Array.of(indexed | this.trailersIndex, indexed | (this.trailersIndex - 1));
+    if (this.headersIndex > 0) this.headersIndex += 2;
+    this.trailersIndex = firstDynamicIndex + 1;
     this.isSteady = this.headersIndex > 0;
     return firstTrailers;
   }

@@ -10,10 +10,10 @@ import { messagePrefixBytes } from "./deframer.ts";
 import type { ResponseBlocks } from "./response-blocks.ts";
 
 /**
- * Size of a small response excluding its message: three frame headers, header blocks of 2 bytes and 1 byte,
+ * Size of a small response excluding its message: three frame headers, two header blocks of 2 bytes,
  * and the message prefix.
  */
-export const smallResponseOverhead = 3 * frameHeaderBytes + 3 + messagePrefixBytes;
+export const smallResponseOverhead = 3 * frameHeaderBytes + 4 + messagePrefixBytes;
 
 /** Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end offset. */
 export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, length = head.length): number {
@@ -39,7 +39,8 @@ export function putSmallResponse(
   bytes[at + 1] = 0x80 | blocks.headersIndex;
   at = putFrameHeader(bytes, at + 2, message.length + messagePrefixBytes, frameData, 0, streamId);
   at = putMessage(bytes, at, message);
-  at = putFrameHeader(bytes, at, 1, frameHeaders, flagEndHeaders | flagEndStream, streamId);
+  at = putFrameHeader(bytes, at, 2, frameHeaders, flagEndHeaders | flagEndStream, streamId);
   bytes[at] = 0x80 | blocks.trailersIndex;
-  return at + 1;
+  bytes[at + 1] = 0x80 | (blocks.trailersIndex - 1);
+  return at + 2;
 }

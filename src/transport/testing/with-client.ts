@@ -32,6 +32,9 @@ export function withClient(
 export async function assertServes(client: RawClient, streamId: number): Promise<void> {
   client.unary(streamId, unaryPath, Buffer.from("alive"));
   const { trailers, body } = await client.response(streamId);
-  assert.equal(trailers["grpc-status"], "0");
+  assert.deepEqual(Object.entries(trailers), [
+    ["grpc-status", "0"],
+    ["grpc-message", ""],
+  ]);
   assert.deepEqual(grpcMessages(body), [Buffer.from("alive")]);
 }
