@@ -1,8 +1,11 @@
 /**
- * The guard file: a text file at `member/snap/db`, where etcd expects its database. etcd fails to start on it
- * and leaves it unchanged. Without it, etcd would treat the directory as new and silently serve an empty
- * store.
+ * The guard at `member/snap/db`, where etcd expects its database. etcd fails to start on it and leaves it unchanged. Without it, etcd
+ * would treat the directory as new and silently serve an empty store.
+ *
+ * The guard is a directory with a notice, so that a backup job that copies etcd's database fails. During a conversion or an export it
+ * is a file, because only a file can replace the database, or be replaced by it, atomically.
  */
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
@@ -10,8 +13,9 @@ import { exists } from "../../lib/runtime/exists.ts";
 
 const guardText = new TextEncoder().encode(`This is an etclite data directory. etcd cannot use it.
 
-This file occupies the path of etcd's database, so that etcd fails to start here instead of serving an empty store.
+member/snap/db is not a database. It occupies that path, so that etcd fails to start here instead of serving an empty store.
 etclite keeps its data in "store" and "log". A failed etcd start does not affect that data.
+To back it up, run "etcdctl snapshot save".
 
 To migrate the current data to etcd, stop etclite and export it:
 
@@ -20,9 +24,9 @@ To migrate the current data to etcd, stop etclite and export it:
 Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For etcd versions
 before 3.7, first read "Back to etcd (rollback)" in etclite's docs/operations/migrating-from-etcd.md.
 
-If this directory was migrated from etcd, the original database is db.etcd, next to this file, and etcd's WAL is unchanged.
+If this directory was migrated from etcd, the original database is member/snap/db.etcd, and etcd's WAL is unchanged.
 They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose
-entries that it has acknowledged. To revert a single-member cluster, move "store" and "log" elsewhere (with --wal-dir, the
+entries that it has acknowledged. To revert a single-member cluster, move "store", "log" and "db" elsewhere (with --wal-dir, the
 WAL is the subdirectory "etclite" there), rename db.etcd to db, and start etcd as before.
 `);
 
@@ -33,7 +37,7 @@ const guardBytesMax = 8192;
 export const snapDirIn = (member: string): string => join(member, "snap");
 export const etcdWalIn = (member: string): string => join(member, "wal");
 
-/** Returns the path of etcd's database, which is also the path of the guard file. */
+/** Returns the path of etcd's database, which is also the path of the guard. */
 export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
 
 /**
@@ -42,8 +46,11 @@ export const databaseIn = (member: string): string => join(snapDirIn(member), "d
  */
 export async function isEtcdMember(member: string, hasOwnData = false): Promise<boolean> {
   const path = databaseIn(member);
-  return (await exists(path)) && !(await isGuardFile(path, hasOwnData));
+  if (!(await exists(path)) || (await isDirectory(path))) return false;
+  return !(await isGuardFile(path, hasOwnData));
 }
+
+const isDirectory = async (path: string): Promise<boolean> => (await stat(path)).isDirectory();
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
 export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;
@@ -70,11 +77,27 @@ async function readHead(path: string, length: number): Promise<Uint8Array> {
   }
 }
 
+/** Durably creates the guard directory, unless it exists, in a `member` directory that has no etcd database. It replaces a guard file. */
+export async function createEtcdGuard(member: string): Promise<void> {
+  const path = databaseIn(member);
+  const isOccupied = await exists(path);
+  if (isOccupied && (await isDirectory(path))) return;
+
+  // The steps that need disk space come first, so that a full disk leaves the guard file in place.
+  const staged = `${path}.guard`;
+  await nodeDisk.makeDir(staged);
+  await writeFile(nodeDisk, join(staged, "README"), [guardText]);
+
+  if (isOccupied) await nodeDisk.remove(path);
+  await nodeDisk.rename(staged, path);
+  await nodeDisk.syncDir(snapDirIn(member));
+}
+
 /**
- * Durably writes the guard file into a `member` directory that has no etcd database. Does nothing if an
+ * Durably writes a guard file into a `member` directory that has no etcd database. Does nothing if an
  * intact one exists.
  */
-export async function writeEtcdGuardFile(member: string, text = guardText): Promise<void> {
+export async function writeEtcdGuardFile(member: string, text: Uint8Array): Promise<void> {
   const path = databaseIn(member);
   if ((await exists(path)) && Buffer.compare(await readHead(path, guardBytesMax), text) === 0) return;
   await nodeDisk.makeDir(snapDirIn(member));
@@ -86,7 +109,7 @@ export async function writeEtcdGuardFile(member: string, text = guardText): Prom
 export const tempGuardPath = (path: string): string => `${path}.notice`;
 
 /** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
-export async function writeTempGuardFile(path: string, text = guardText): Promise<string> {
+export async function writeTempGuardFile(path: string, text: Uint8Array = guardText): Promise<string> {
   const tempPath = tempGuardPath(path);
   await writeFile(nodeDisk, tempPath, [text]);
   return tempPath;

@@ -32,7 +32,7 @@ async function close(data: DataDir): Promise<void> {
 }
 
 describe("a data directory", () => {
-  const guardFile = (dir: string): string => join(dir, "member", "snap", "db");
+  const guardPath = (dir: string): string => join(dir, "member", "snap", "db");
 
   it("is not created while its disk is missing", {
     skip: process.platform !== "linux" && "needs the mount table of Linux",
@@ -46,18 +46,32 @@ describe("a data directory", () => {
     assert.deepEqual(readdirSync(mountPoint), []);
   });
 
-  it("gets an etcd guard file, which is restored if missing or corrupt", async () => {
+  /** Opens the directory, and asserts that a job that copies etcd's database then fails. */
+  async function assertGuardedAfterStart(dir: string): Promise<void> {
+    await close(await open(dir));
+    assert.throws(() => readFileSync(guardPath(dir)));
+    assert.match(readFileSync(join(guardPath(dir), "README"), "utf8"), /etclite utl export --to-etcd/);
+  }
+
+  it("gets an etcd guard, which is restored if it is missing or a file", async () => {
     const dir = join(root, "new");
-    await close(await open(dir));
-    const text = readFileSync(guardFile(dir), "utf8");
-    assert.match(text, /etclite utl export --to-etcd/);
+    await assertGuardedAfterStart(dir);
+
     rmSync(join(dir, "member", "snap"), { recursive: true });
-    await close(await open(dir));
-    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
+    await assertGuardedAfterStart(dir);
+
+    rmSync(guardPath(dir), { recursive: true });
+    writeFileSync(guardPath(dir), "a corrupt guard file");
+    await assertGuardedAfterStart(dir);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
-    writeFileSync(guardFile(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
-    await close(await open(dir));
-    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
+  });
+
+  it("written by etcd gets a guard, even after a crash that left it at its temporary path", async () => {
+    const dir = await createEtcdDir(join(root, "guarded"));
+    await assertGuardedAfterStart(dir);
+
+    renameSync(guardPath(dir), `${guardPath(dir)}.guard`);
+    await assertGuardedAfterStart(dir);
   });
 
   it("restored for several members ignores --force-new-cluster until a start without it", async () => {

@@ -25,7 +25,7 @@ import type { WalOptions } from "../../storage/wal/wal.ts";
 import { checkFormat } from "./check-format.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { createEtcdGuard } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, mountableDirsOf, names } from "./layout.ts";
@@ -114,7 +114,7 @@ async function openLocked(
         "to-start-without-force-new-cluster": `delete ${join(memberDir, names.forcing)}`,
       });
     }
-    await writeGuardFileOrWarn(memberDir, logger);
+    await createGuardOrWarn(memberDir, logger);
     if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
@@ -307,11 +307,11 @@ async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logge
 /**
  * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
  */
-async function writeGuardFileOrWarn(member: string, logger: Logger): Promise<void> {
-  await writeEtcdGuardFile(member).catch((error: Error) =>
+async function createGuardOrWarn(member: string, logger: Logger): Promise<void> {
+  await createEtcdGuard(member).catch((error: Error) =>
     logger
       .at("datadir")
-      .warn("failed to write the guard file that stops etcd from starting on this data directory", {
+      .warn("failed to create the guard that stops etcd from starting on this data directory", {
         "member-dir": member,
         error: error.message,
       }),

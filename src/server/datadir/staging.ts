@@ -12,7 +12,7 @@ import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owne
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
-import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { createEtcdGuard } from "./etcd-guard-file.ts";
 import { findOperations } from "./inventory.ts";
 import {
   type DataPaths,
@@ -112,7 +112,7 @@ export async function stageMember<T>(
       return oldData;
     };
     const result = await build({ store: join(staging, names.database), log: paths.log, prepareWal });
-    await writeEtcdGuardFile(staging);
+    await createEtcdGuard(staging);
     if (walDir !== undefined) {
       for (const name of await nodeDisk.list(walDir)) {
         if (isWalFile(name) || name === lockFileName) chownTreeToDirOwner(dataDir, join(walDir, name));

@@ -39,6 +39,9 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
     const server = await ready(binary, name, flags);
     const expected = await state(server);
     await server.stop();
+    const copy = await exec("cp", [join(data(name), "member", "snap", "db"), join(dir, "backup.db")]);
+    assert.equal(copy.status, 1, "a backup job that copies etcd's database must fail");
+
     const before = filesIn(join(dir, name));
     for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
       for (const serverBinary of etcds) {
@@ -77,7 +80,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
       await etcdServer.stop();
       await assertEtcdRejects("taken");
       const member = join(data("taken"), "member");
-      for (const name of ["store", "log"]) rmSync(join(member, name), { recursive: true });
+      for (const name of ["store", "log", "snap/db"]) rmSync(join(member, name), { recursive: true });
       renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
       const back = await ready(etcd, "taken");
       assert.deepEqual(await state(back), expected);
