@@ -6,6 +6,7 @@ import type { Metrics } from "../lib/metrics.ts";
 import type { Fault, Problem, Problems } from "../lib/problems.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { CatchUpCheck } from "../server/members/catch-up-check.ts";
 import { corruptDataProblem } from "../server/members/member-report.ts";
 
 /** The precision of a problem's age. */
@@ -20,9 +21,13 @@ export interface Watched {
 }
 
 export function watchProblems(problems: Problems, watched: Watched): { stop(): void } {
-  problems.observe(() => faultsOf(watched));
+  const catchUp = new CatchUpCheck(watched.server);
+  problems.observe(() => faultsOf(watched, catchUp));
   registerProblemMetric(watched.metrics, () => problems.list());
   const timer = setInterval(() => {
+    // A shared log monitors its own store.
+    if (!watched.server.log.dependency) catchUp.poll();
+
     const [first] = problems.list();
     watched.logger.status?.problem(first?.text);
   }, pollIntervalMs);
@@ -43,7 +48,10 @@ export function registerProblemMetric(metrics: Metrics, list: () => readonly Pro
   );
 }
 
-function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): Fault[] {
+function faultsOf(
+  { server, monitor, data: { diskMonitor: disks } }: Watched,
+  catchUp: CatchUpCheck,
+): Fault[] {
   const { cluster, log, machine, status } = server;
   const when = (condition: unknown, text: string) => (condition ? text : undefined);
   // An alarm outlives the member that has raised it, and still rejects writes.
@@ -61,6 +69,7 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
     (witness?.location ?? witness?.witnessId) !== undefined &&
     !witness!.canTakeOver &&
     !witness!.isSolo;
+  const isLagExplained = log.problem !== undefined || status.isWalStalled || disks.isFull;
   return [
     {
       kind: "no-leader",
@@ -80,6 +89,12 @@ function faultsOf({ server, monitor, data: { diskMonitor: disks } }: Watched): F
       remedy: splitRemedy,
     },
     { kind: "replication", text: pairSplit ? undefined : log.problem },
+    {
+      kind: "replication",
+      subject: "lag",
+      text: isLagExplained ? undefined : catchUp.problem,
+      remedy: "wait if it is receiving a snapshot; otherwise check the link to the leader, including its MTU",
+    },
     { kind: "shared-log", text: log.dependency?.problem },
     { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
     { kind: "disk-full", text: when(disks.isFull, "disk is full") },

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { MemberReport } from "./member-report.ts";
@@ -48,22 +50,55 @@ describe("MemberStates", () => {
     await states.all();
     assert.equal(queried.length, 4);
   });
+
+  it("waits for a voter that is behind while another is down", async () => {
+    const reportAt = (index: bigint) => ({
+      status: { header: {}, raftIndex: index, raftAppliedIndex: index },
+      problem: "",
+    });
+    const queried: string[] = [];
+    let applied = 19n;
+    const report = async ({ name }: Member) => {
+      queried.push(name);
+      if (name === "m3") throw new Error("timed out");
+      return reportAt(applied++);
+    };
+    const peers = { report, auditLines: async () => [] };
+    const clock = new FakeClock();
+
+    const checked = new MemberStates({ cluster, peers, own: () => reportAt(20n) }).check(clock);
+    await nextIteration();
+    clock.advance(300);
+    assert.equal((await checked).states[1]!.status!.raftAppliedIndex, 20n);
+    assert.deepEqual(queried, ["m2", "m3", "m2"]);
+  });
 });
 
 describe("the risk of stopping a member", () => {
-  const riskWith = (third: object) => {
+  const riskWith = (...others: (object | "down")[]) => {
     const current = { header: {}, leader: 1n, raftIndex: 20n, raftAppliedIndex: 20n };
-    const states = [current, current, { ...current, ...third }].map((status, at) => ({
+    const statuses = others.map((other) => (other === "down" ? undefined : { ...current, ...other }));
+    const states = [current, current, ...statuses].map((status, at) => ({
       member: { id: BigInt(at), name: `m${at}` },
       status,
-      problem: "",
+      problem: status ? "" : "does not respond",
     }));
     return riskOf(withAllProblems(states as never), "majority", 20n);
   };
 
-  it("exists unless every voter is known to be current", () => {
+  it("exists unless each of three voters is known to be current", () => {
     assert.equal(riskWith({}), "");
     assert.match(riskWith({ raftAppliedIndex: 19n }), /m2 is still catching up/);
     assert.match(riskWith({ header: undefined }), /m2 is etcd/);
+  });
+
+  it("does not exist while more than a quorum is healthy", () => {
+    assert.equal(riskWith({}, {}, "down"), "");
+    assert.equal(riskWith({}, {}, { raftAppliedIndex: 19n }), "");
+    assert.match(riskWith({}, "down"), /One more failure/);
+    assert.match(riskWith({}, "down", "down"), /One more failure/);
+    assert.match(riskWith({}, "down", { header: undefined }), /One more failure/);
+    assert.match(riskWith({}, "down", { raftAppliedIndex: 19n }), /m4 is still catching up/);
+    assert.match(riskWith(), /needs each of its voters/);
   });
 });

@@ -7,6 +7,7 @@ import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { type Problem, problemOf } from "../../lib/problems.ts";
+import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 import type { AuditLog } from "../audit/audit-log.ts";
@@ -57,10 +58,8 @@ const [catchUpRounds, catchUpRoundMs] = [4, 300];
 const commitIndexOf = (states: readonly MemberState[]): bigint =>
   states.reduce((max, { status }) => ((status?.raftIndex ?? 0n) > max ? status!.raftIndex! : max), 0n);
 
-const voterBehind = (states: readonly MemberState[], index: bigint): MemberState | undefined =>
-  states.find(
-    ({ member, status }) => !member.isLearner && status?.header && (status.raftAppliedIndex ?? 0n) < index,
-  );
+const isVoterBehind = ({ member, status }: MemberState, index: bigint): boolean =>
+  !member.isLearner && status?.header !== undefined && (status.raftAppliedIndex ?? 0n) < index;
 
 /** Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to keep. */
 export function riskOf(
@@ -74,8 +73,14 @@ export function riskOf(
     state.problems.some(({ kind, isCritical }) => isCritical || kind === "peer" || kind === "witness"),
   );
   if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
-  const behind = voterBehind(states, index);
+
   const isSplit = states.some(({ problems }) => problems.some(({ kind }) => kind === "split-brain"));
+  const reporting = voters.filter(({ status }) => status?.header !== undefined);
+  const healthy = reporting.filter((state) => !impaired.includes(state) && !isVoterBehind(state, index));
+  const hasSpareVoter = quorum === "majority" && healthy.length > quorumOf(voters.length);
+  if (hasSpareVoter && !isSplit) return "";
+
+  const behind = states.find((state) => isVoterBehind(state, index));
   if (behind && !isSplit)
     return `${behind.member.name} is still catching up, so stopping another member may stop writes.`;
   if (impaired.length > 0 && quorum === "shared log")
@@ -90,8 +95,8 @@ export function riskOf(
 
 export class MemberStates {
   readonly #options: MemberStatesOptions;
-  /** Concurrent callers share one round of requests, so they cause no more load than a single caller. */
-  #pendingReports: Promise<ReadonlyMap<MemberId, MemberReport>> | undefined;
+  /** Concurrent callers share one request to each peer, so they cause no more load than a single caller. */
+  readonly #pendingReports = new Map<MemberId, Promise<MemberReport>>();
 
   constructor(options: MemberStatesOptions) {
     this.#options = options;
@@ -109,19 +114,19 @@ export class MemberStates {
   async check(clock: Pick<Clock, "after">): Promise<{ states: MemberState[]; index: bigint }> {
     let states = await this.all(true);
     const index = commitIndexOf(states);
-    const mayCatchUp = () => voterBehind(states, index) && states.every(({ status }) => status);
-    for (let round = 0; round < catchUpRounds && mayCatchUp(); round++) {
+    const isBehind = (state: MemberState) => isVoterBehind(state, index);
+    // Only those voters are queried again, because a member that is down would add its timeout to every round.
+    const refresh = async ({ member }: MemberState) => ({ member, ...(await this.#reportOf(member, false)) });
+
+    for (let round = 0; round < catchUpRounds && states.some(isBehind); round++) {
       await new Promise<void>((resolve) => clock.after(catchUpRoundMs, resolve));
-      states = await this.all();
+      states = await Promise.all(states.map((state) => (isBehind(state) ? refresh(state) : state)));
     }
     return { states, index };
   }
 
   async all(reconnects = false): Promise<MemberState[]> {
-    this.#pendingReports ??= this.#fetchReports(reconnects).finally(() => {
-      this.#pendingReports = undefined;
-    });
-    const reports = await this.#pendingReports;
+    const reports = await this.#fetchReports(reconnects);
     return this.localOnly().map((state) => ({ ...state, ...reports.get(state.member.id) }));
   }
 
@@ -137,14 +142,24 @@ export class MemberStates {
   }
 
   async #fetchReports(reconnects: boolean): Promise<ReadonlyMap<MemberId, MemberReport>> {
-    const { cluster, peers } = this.#options;
+    const { cluster } = this.#options;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
-    const reportOf = (member: Member) =>
-      peers.report(member, reconnects).catch((error: unknown): MemberReport => {
-        return { problem: `does not respond: ${messageOf(error)}` };
-      });
-    return new Map(
-      await Promise.all(others.map(async (member) => [member.id, await reportOf(member)] as const)),
-    );
+    const entryOf = async (member: Member) => [member.id, await this.#reportOf(member, reconnects)] as const;
+    return new Map(await Promise.all(others.map(entryOf)));
+  }
+
+  async #reportOf(member: Member, reconnects: boolean): Promise<MemberReport> {
+    const { cluster, peers, own } = this.#options;
+    if (member.id === cluster.localId) return own();
+
+    const pending = this.#pendingReports.get(member.id);
+    if (pending !== undefined) return pending;
+
+    const report = peers
+      .report(member, reconnects)
+      .catch((error: unknown): MemberReport => ({ problem: `does not respond: ${messageOf(error)}` }))
+      .finally(() => this.#pendingReports.delete(member.id));
+    this.#pendingReports.set(member.id, report);
+    return report;
   }
 }

@@ -124,15 +124,22 @@ function summarize(replies: readonly Reply[]) {
     failedEndpoints.filter(({ endpoint }) => !down.includes(endpoint)).length +
     members.flatMap(({ problems }) => problems).length;
   const risk = best ? (related.find((state) => state.risk)?.risk ?? "") : "No member has reported its state.";
-  const found = count === 0 ? "No problems." : count === 1 ? "1 problem." : `${count} problems.`;
-  const spare = members.length === 1 ? "This is the only member." : "Any one member may stop.";
   return {
     ok: count === 0 && risk === "",
     mayStopOne: risk === "" && members.length > 1,
-    verdict: `${found} ${risk || (count === 0 || members.length === 1 ? spare : "The quorum is not at risk.")}`,
+    verdict: verdictOf(count, risk, members.length),
     members,
     failedEndpoints,
   };
+}
+
+/** A verdict with a problem or a risk is printed as an error, so it starts with what is wrong. */
+export function verdictOf(problemCount: number, risk: string, memberCount: number): string {
+  const single = memberCount === 1 ? "This is the only member." : undefined;
+  if (problemCount === 0) return risk || `No problems. ${single ?? "Any one member may stop."}`;
+
+  const found = problemCount === 1 ? "1 problem." : `${problemCount} problems.`;
+  return `${found} ${risk || (single ?? "The quorum is not at risk.")}`;
 }
 
 function describe(
