@@ -108,7 +108,7 @@ describe("a transaction with an oversized response", () => {
     await putIfUnchanged("/huge", "x".repeat(1_400_000), 0);
     const keys = Array.from({ length: 100 }, () => ({ key: "/huge", value: "" }));
     const success = keys.map(({ key }) => ({ request_range: { key: fromBinaryKey(key) } }));
-    await assert.rejects(call(kv.txn, { success }), { code: 8 });
+    await assert.rejects(call(kv.txn, { success }), { code: 3 });
   });
 });
 

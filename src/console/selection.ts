@@ -10,6 +10,9 @@ import { read } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { unchanged } from "./store.ts";
 
+/** The server rejects an oversized transaction with the first code, and a transport an oversized message with the second. */
+const tooLargeCodes: readonly GrpcCode[] = [GrpcCode.invalidArgument, GrpcCode.resourceExhausted];
+
 /** A single key, or a directory (all keys with a prefix). */
 export interface Selected {
   readonly key: string;
@@ -46,7 +49,7 @@ class AdaptiveBatchSize {
         this.#count = Math.min(this.#max, Math.ceil(this.#count * 1.25));
         return result;
       } catch (error) {
-        const isTooLarge = error instanceof ClientError && error.code === GrpcCode.resourceExhausted;
+        const isTooLarge = error instanceof ClientError && tooLargeCodes.includes(error.code);
         if (!isTooLarge || this.#count === 1) throw error;
         this.#count = Math.ceil(this.#count / 3);
       }

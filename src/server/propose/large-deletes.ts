@@ -57,8 +57,9 @@ async function checkDeletion(
       await scheduler.toPromise(store.range({ ...emptyRangeRequest(), key, rangeEnd, countOnly: true }))
     ).count;
   if (keys <= keysMax || spareBytes >= 0) return undefined;
+  // After ResourceExhausted, the circuit breaker of npm's etcd3 would also fail the smaller deletions that this error asks for.
   return new EtcdError(
-    GrpcCode.resourceExhausted,
+    GrpcCode.failedPrecondition,
     `etclite: the disk is too full to delete ${keys} keys at once; it has space for ${keysMax}; compact or free disk space for more`,
   );
 }

@@ -267,7 +267,7 @@ export class MvccStore {
 
   /**
    * Estimates the response that a transaction would have now, and writes nothing.
-   * @throws EtcdError ResourceExhausted above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
+   * @throws EtcdError InvalidArgument above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
    */
   checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void> {
     return this.#evaluateTxn(request, meter, (view, plan, reads) => reads.estimate(view, opsOf(plan)));

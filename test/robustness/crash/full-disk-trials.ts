@@ -11,6 +11,7 @@ import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import { type Report, until } from "../../framework/report.ts";
+import { post } from "./recovery-copies.ts";
 
 const MiB = 1024 * 1024;
 const noSpace = /database space exceeded/;
@@ -177,7 +178,13 @@ async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
   await assert.rejects(async () => {
     for (let i = 0; i < 10; i++) await member.postPut("big", big.slice(0, 100_000));
   }, noSpace);
-  await assert.rejects(deleteAndReclaim(member, "k", "l"), /too full to delete 25\d+ keys at once/);
+
+  // ResourceExhausted would open a client's circuit breaker for the smaller deletions.
+  const failedPrecondition = /"code":9,.*too full to delete 25\d+ keys at once/;
+  await assert.rejects(
+    post(member, "kv/deleterange", { key: btoa("k"), range_end: btoa("l") }),
+    failedPrecondition,
+  );
   for (let digit = 0; digit < 10; digit++) await deleteAndReclaim(member, `k${digit}`, `k${digit}:`);
   await untilWritable(member);
 }

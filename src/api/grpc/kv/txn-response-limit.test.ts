@@ -28,7 +28,7 @@ describe("the limit on a transaction's response", () => {
   };
   const exists = async (key: string) =>
     (await txn({ success: [get(key)] })).responses[0]!.response_range!.count === 1n;
-  const tooLarge = { code: GrpcCode.resourceExhausted, message: /transaction response would exceed/ };
+  const tooLarge = { code: GrpcCode.invalidArgument, message: /transaction response would exceed/ };
 
   before(async () => {
     const { server } = await startTestServer({

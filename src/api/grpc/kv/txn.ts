@@ -1,6 +1,6 @@
 /** KV.Txn. A read-only transaction is served like a Range; all others are proposed to Raft. */
 
-import { type EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
@@ -12,7 +12,7 @@ import type { Steps } from "../../../lib/steps.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
-import { mayExceedResponseLimit } from "../../../state/mvcc/read/txn-reads.ts";
+import { mayExceedResponseLimit, TxnResponseTooLargeError } from "../../../state/mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
 import { runRead, runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
@@ -120,7 +120,7 @@ function checkResponseSize(
         propose(reservation);
         return true;
       },
-      failed: (error) => (error.code === GrpcCode.resourceExhausted ? call.fail(error) : propose()),
+      failed: (error) => (error instanceof TxnResponseTooLargeError ? call.fail(error) : propose()),
     });
   };
   server.linearizable(

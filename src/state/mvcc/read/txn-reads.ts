@@ -36,7 +36,7 @@ export class TxnReads {
     this.#options = meter === undefined ? defaultBatches : { ...defaultBatches, meter };
   }
 
-  /** Creates a reader for use outside apply. Its reads throw ResourceExhausted at the limit. */
+  /** Creates a reader for use outside apply. Its reads throw `TxnResponseTooLargeError` at the limit. */
   static rejecting(compacted: Revision, meter?: Meter): TxnReads {
     return new TxnReads(compacted, txnResponseBytesMax, true, meter);
   }
@@ -55,7 +55,7 @@ export class TxnReads {
     const range = yield* collectRange(view, request, this.#options, this.#remainingBytes);
     this.#remainingBytes -= range.bytes;
     if (!range.isTruncated) return range;
-    if (this.#mayReject) throw txnResponseTooLarge();
+    if (this.#mayReject) throw new TxnResponseTooLargeError();
     const { count } = yield* collectRange(view, { ...request, countOnly: true }, this.#options);
     return { ...range, count };
   }
@@ -76,7 +76,7 @@ export class TxnReads {
           if (read.revision <= 0 && put.key >= from && (to === undefined || put.key < to)) {
             this.#remainingBytes -=
               put.key.length + (read.keysOnly ? 0 : put.value.length) + rowOverheadBytes;
-            if (this.#remainingBytes < 0) throw txnResponseTooLarge();
+            if (this.#remainingBytes < 0) throw new TxnResponseTooLargeError();
           }
           if (index % 4096 === 4095) yield;
         }
@@ -87,11 +87,15 @@ export class TxnReads {
   }
 }
 
-export const txnResponseTooLarge = (): EtcdError =>
-  new EtcdError(
-    GrpcCode.resourceExhausted,
-    `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
-  );
+/** Has the code of etcd's `requestTooLarge`. Clients retry ResourceExhausted, and npm's etcd3 then fails all calls for 5 s. */
+export class TxnResponseTooLargeError extends EtcdError {
+  constructor() {
+    super(
+      GrpcCode.invalidArgument,
+      `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
+    );
+  }
+}
 
 /** Returns the oldest revision, from `compacted` to `current`, that any branch of a transaction reads. */
 export function oldestRevisionOf(request: TxnRequest, current: Revision, compacted: Revision): Revision {
