@@ -171,10 +171,11 @@ export interface LogListener {
   /** This member was removed from the cluster. It should keep running until `safeToExit` resolves. */
   memberRemoved(safeToExit: Promise<void>): void;
   /**
-   * On the leader, before a promotion: resolves with whether the learner is known to have this member's data.
+   * On the leader, before a promotion: resolves with whether the learner is known to have this member's data, or with undefined
+   * while the comparison is still running.
    * @param connectedSinceMs When the current connection to the learner was established, on the monotonic clock.
    */
-  learnerMatches(learner: Member, connectedSinceMs: number): Promise<boolean>;
+  learnerMatches(learner: Member, connectedSinceMs: number): Promise<boolean | undefined>;
   /** The log has stopped because of an unrecoverable error. */
   failed(error: Error): void;
 }

@@ -22,6 +22,7 @@ import { sha1 } from "../initial-members.ts";
 import type { LeaderCalls } from "../leader-calls.ts";
 import type { LogListener, Reconfiguration } from "../log.ts";
 import type { Departure } from "./departure.ts";
+import { NewLearners } from "./new-learners.ts";
 import type { RaftPeers, RaftSettings } from "./options.ts";
 import type { RaftLoop } from "./raft-loop.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
@@ -54,6 +55,7 @@ interface WaitingChange {
 }
 
 export class MemberChanges implements Reconfiguration {
+  readonly newLearners: NewLearners;
   readonly #options: MemberChangesOptions;
   #waiting: WaitingChange[] = [];
   /** Members whose promotion this member has proposed again. */
@@ -61,6 +63,7 @@ export class MemberChanges implements Reconfiguration {
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
+    this.newLearners = new NewLearners(options);
   }
 
   /**
@@ -211,7 +214,11 @@ export class MemberChanges implements Reconfiguration {
       throw errors.learnerNotReady();
     }
 
-    if (!(await listener.learnerMatches(learner, connectedSinceMs))) throw errors.learnerNotReady();
+    // Scripts written for etcd promote only once, and the comparison of a large store outlasts their timeout.
+    const matches = await listener.learnerMatches(learner, connectedSinceMs);
+    const mayVote = matches ?? this.newLearners.has(id);
+    if (!mayVote) throw errors.learnerNotReady();
+
     // A former leader's proposal would go to the next leader, which has not checked the learner.
     if (node.role !== "leader") throw errors.notLeader();
   }

@@ -1,6 +1,6 @@
 /** `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state machine. */
 
-import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import { asV2, type ConfChange, type ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
@@ -423,6 +423,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   // Implementation of `EntrySource`.
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
+    for (const single of asV2(change).changes) this.reconfiguration.newLearners.applied(single);
     return this.#loop.applyConfChange(change);
   }
 
@@ -445,6 +446,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#statusChanged();
     if (!this.isLeader || term !== this.term) return;
     this.#listener.leaderReady();
+    this.reconfiguration.newLearners.leaderReady();
     this.reconfiguration.repeatPromotions();
   }
 
@@ -513,6 +515,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     const lostBefore = this.#leadership.lostBefore(nowMs);
     if (lostBefore !== undefined) this.#listener.proposalsLost(lostBefore);
     this.reconfiguration.retry();
+    this.reconfiguration.newLearners.tick();
     this.#reconciler?.tick();
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);

@@ -90,7 +90,7 @@ describe("the check of a learner", () => {
 
   it("responds within 2 s, and completes a slow comparison for a later attempt", async () => {
     const { clock, matches, results } = checkWith(600_000, "equal", "differs");
-    assert.deepEqual([await matches(), await matches()], [false, false]);
+    assert.deepEqual([await matches(), await matches()], [undefined, undefined]);
     await pass(clock, 600_000);
     assert.equal(await matches(), true);
     assert.equal(results.length, 1);

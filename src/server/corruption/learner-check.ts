@@ -1,5 +1,5 @@
 /**
- * A learner is promoted only if its hash equals the leader's. Raft cannot detect a difference: after the voters were reverted to a
+ * Compares a learner's hash with the leader's for a promotion. Raft cannot detect a difference: after the voters were reverted to a
  * disk image, they reuse terms and indexes that the learner holds with other entries.
  *
  * A difference raises no CORRUPT alarm, which would block all writes for a member that serves none.
@@ -42,13 +42,13 @@ export class LearnerCheck {
 
   /**
    * On the leader: resolves with whether the learner is known to have the same keys. A comparison that takes longer than a client
-   * waits continues, and a later call gets its result.
+   * waits continues: the result is undefined, and a later call gets the outcome.
    * @param connectedSinceMs Identifies the connection. After a reconnection, the learner may have other data.
    */
-  async matches(learner: Member, connectedSinceMs: number): Promise<boolean> {
+  async matches(learner: Member, connectedSinceMs: number): Promise<boolean | undefined> {
     const { isEqual } = this.#attemptFor(learner, connectedSinceMs);
-    const timeout = Promise.withResolvers<boolean>();
-    const timer = this.#options.clock.after(waitMs, () => timeout.resolve(false));
+    const timeout = Promise.withResolvers<undefined>();
+    const timer = this.#options.clock.after(waitMs, () => timeout.resolve(undefined));
     return Promise.race([isEqual, timeout.promise]).finally(() => timer.cancel());
   }
 
@@ -88,13 +88,13 @@ export class LearnerCheck {
     const replace = `run \`etclite ctl member remove ${id}\`, and add the learner again with an empty data directory`;
 
     if (comparison.result === "differs") {
-      logger.error("rejecting promote learner: its data differs from the leader's", {
+      logger.error("a learner's data differs from the leader's", {
         ...fields,
         remedy: replace,
       });
     } else {
       const remedy = `retry; if that keeps failing, ${replace}`;
-      logger.warn("rejecting promote learner: its hash could not be compared", { ...fields, remedy });
+      logger.warn("a learner's hash could not be compared with the leader's", { ...fields, remedy });
     }
   }
 }

@@ -151,7 +151,7 @@ describe("a learner whose data differs", { timeout: 120_000 }, () => {
     assert.equal(await client.get(learner, "key", true), "lost");
 
     await assert.rejects(promote(), notReady);
-    assert.ok(lines.some((line) => /its data differs.*etclite ctl member remove/.test(line)));
+    assert.ok(lines.some((line) => /learner's data differs.*etclite ctl member remove/.test(line)));
     await client.put(voter, "key", "writes continue");
   });
 
