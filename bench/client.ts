@@ -5,12 +5,12 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { mustExec } from "../test/framework/exec.ts";
-import { repository, toolsDir } from "../test/framework/paths.ts";
+import { repository } from "../test/framework/paths.ts";
 import { fetchBinary, node } from "../test/framework/runtimes.ts";
 import { commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
 import { ServerProcess } from "../test/framework/server-process.ts";
 import { type Cell, printTable } from "../test/framework/table.ts";
-import { prepareOnce } from "../test/framework/tools.ts";
+import { etcd3Installation } from "../test/framework/tools.ts";
 import type { LoadResult } from "./client-load.ts";
 
 const { values: options } = parseArgs({
@@ -22,12 +22,7 @@ const { values: options } = parseArgs({
   },
 });
 
-const etcd3 = "etcd3@1.1.2";
-const etcd3Dir = join(toolsDir, etcd3.replace("@", "-"));
-await prepareOnce(etcd3, etcd3Dir, async () => {
-  const flags = ["--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error"];
-  await mustExec("npm", ["install", "--prefix", etcd3Dir, ...flags, etcd3], { timeoutMs: 300_000 });
-});
+const etcd3Dir = await etcd3Installation();
 
 const dir = scratchDir("bench-client", options);
 // Bundled, as in the npm package.

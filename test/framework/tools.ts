@@ -166,6 +166,17 @@ export async function pythonEnvironment(name: string, source: string): Promise<s
   return python;
 }
 
+/** Returns a directory whose `node_modules` contains npm's etcd3. */
+export async function etcd3Installation(): Promise<string> {
+  const version = "1.1.2";
+  const dir = join(toolsDir, `etcd3-${version}`);
+  await prepareOnce("etcd3", dir, async () => {
+    const flags = ["--no-audit", "--no-fund", "--ignore-scripts"];
+    await mustExec("npm", ["install", "--prefix", dir, ...flags, `etcd3@${version}`], { timeoutMs: 300_000 });
+  });
+  return dir;
+}
+
 /** Returns the directory that contains etcd, etcdctl and etcdutl. */
 export async function etcdDir(): Promise<string> {
   const etcd = await tool("etcd");

@@ -11,6 +11,7 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { authTokenChecks } from "./auth-tokens.ts";
 import { dirChecks } from "./data-dirs.ts";
+import { differenceChecks } from "./differences.ts";
 import { documentChecks } from "./documents.ts";
 import { Ctl, type CtlContext } from "./etcdctl/ctl.ts";
 import { kvChecks } from "./etcdctl/kv.ts";
@@ -38,6 +39,7 @@ const clients = [
   "utl",
   "moves",
   "logins",
+  "differences",
   "docs",
   "go",
   "python",
@@ -107,6 +109,9 @@ if (only.includes("moves")) {
 }
 if (only.includes("logins")) {
   await authTokenChecks({ binary, dir: join(dir, "logins"), report: newReport("logins") });
+}
+if (only.includes("differences")) {
+  await differenceChecks({ binary, dir: join(dir, "differences"), report: newReport("differences") });
 }
 if (only.includes("docs")) {
   await documentChecks({ binary, dir: join(dir, "docs"), report: newReport("docs") });
