@@ -130,6 +130,11 @@ export class RawNode {
     return this.raft.tracker.config;
   }
 
+  /** Returns the committed entries after `after`, which must be at least `appliedIndex`. */
+  committedAfter(after: RaftIndex): Iterable<Entry> {
+    return this.raft.log.committedAfter(after);
+  }
+
   /** Advances the election and heartbeat timers. Must be called at regular intervals. */
   tick(): void {
     tick(this.raft);

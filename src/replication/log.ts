@@ -79,6 +79,9 @@ export interface ReplicatedLog {
    */
   verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void;
 
+  /** On the leader, returns the committed entries after `after`, which must be at least the applied index. */
+  unappliedAfter?(after: RaftIndex): Iterable<Entry>;
+
   /**
    * Resolves when `target` is the leader. Without a target, a leader steps down in favour of any suitable
    * member, and the result never rejects.

@@ -36,6 +36,7 @@ import { Availability } from "./availability.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { StoreHashes } from "./corruption/store-hashes.ts";
+import { CommittedRevocations } from "./leases/committed-revocations.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
@@ -161,6 +162,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.leases = new LeaseManager({
       ...shared,
       logger: logger.at("lease"),
+      revocations: new CommittedRevocations(shared),
       proposer: this.#proposer,
       auth: this.auth,
       scheduler: machine.scheduler,

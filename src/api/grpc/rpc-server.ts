@@ -90,7 +90,7 @@ export interface MaintenanceSource extends RpcServer {
 export interface LeaseSource extends RpcServer {
   readonly lessor: Lessor;
   readonly leases: Pick<LeaseManager, "keepAlive" | "newId">;
-  readonly leaseCalls: Pick<LeaseCalls, "times">;
+  readonly leaseCalls: Pick<LeaseCalls, "times" | "catchUp">;
 }
 
 /** Additional dependencies of the Watch service. */

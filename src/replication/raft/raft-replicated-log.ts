@@ -301,6 +301,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     else this.#reads.add(confirmed, failed, needsState);
   }
 
+  unappliedAfter(after: RaftIndex): Iterable<Entry> {
+    return this.#options.node.committedAfter(after);
+  }
+
   transferLeadership(target?: MemberId): Promise<void> {
     const { settings } = this.#options;
     return target === undefined

@@ -3,7 +3,8 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { LeaseId } from "../../lib/ids.ts";
+import { type LeaseId, noMember } from "../../lib/ids.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { LeaderCalls } from "../../replication/leader-calls.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
@@ -15,10 +16,12 @@ import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
 const lingerMs = 10;
+/** The longest delay of a lease list. It covers an election, and is half of etcdctl's timeout. */
+const catchUpMsMax = 2500;
 
 export interface LeaseCallsOptions {
   readonly machine: StateMachine;
-  readonly log: Pick<ReplicatedLog, "readIndex">;
+  readonly log: Pick<ReplicatedLog, "readIndex" | "leader" | "leaderAgeMs">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
   readonly leaderCalls: LeaderCalls;
@@ -64,6 +67,18 @@ export class LeaseCalls {
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
     const { grantedTtlSeconds, remainingSeconds } = lease;
     return { grantedTtlSeconds, remainingSeconds, keys };
+  }
+
+  /**
+   * Waits until this member has applied every acknowledged grant and revocation, but for at most `catchUpMsMax`. Never rejects,
+   * because etcd lists its leases even without a quorum.
+   */
+  async catchUp(): Promise<void> {
+    const { log, clock } = this.#options;
+    const isCutOff = log.leader === noMember && log.leaderAgeMs > catchUpMsMax;
+    if (isCutOff) return;
+
+    await waitAtMost(clock, catchUpMsMax, linearize(log)).catch(() => {});
   }
 
   /** Forwards a renewal to the leader, batched with the renewals of all other streams. */

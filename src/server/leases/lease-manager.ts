@@ -20,6 +20,7 @@ import { leaseRevoke } from "../../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { Authentication } from "../auth/authentication.ts";
 import type { Proposer } from "../propose/proposer.ts";
+import type { CommittedRevocations } from "./committed-revocations.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
@@ -41,6 +42,7 @@ export interface LeaseManagerOptions {
   readonly settings: Timing;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
   readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs" | "mayFollowEtcd">;
+  readonly revocations: CommittedRevocations;
   readonly logger: Logger;
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
@@ -124,14 +126,17 @@ export class LeaseManager {
   tick(): void {
     this.#clock.tick();
     const nowMs = this.nowMs();
-    const { lessor, log } = this.#options;
+    const { lessor, log, revocations } = this.#options;
     if (log.leader !== noMember) {
       // etcd renews a lease without resetting its checkpoint.
       if (!log.mayFollowEtcd) lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
       this.#recordTerm(nowMs);
     }
     this.#tickedMs = nowMs;
-    if (nowMs < this.#nextPollMs || !lessor.isPrimary) return;
+    if (!lessor.isPrimary) return;
+
+    revocations.scan();
+    if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#revokeExpired(nowMs);
     this.#checkpoint(nowMs);
@@ -197,13 +202,15 @@ export class LeaseManager {
   }
 
   #renew(id: LeaseId, done: KeepAliveDone): void {
-    const { lessor, log } = this.#options;
+    const { lessor, log, revocations } = this.#options;
     const renewal = lessor.renew(id, this.nowMs());
-    if (renewal.kind !== "notFound") {
+    const mayBeRevoked = renewal.kind === "renewed" && revocations.mayRevoke(id);
+    if (renewal.kind !== "notFound" && !mayBeRevoked) {
       this.#complete(id, renewal, done);
       return;
     }
-    // The grant may be committed but not yet applied here.
+
+    // The grant or the revocation may be committed but not yet applied here.
     log.verifyLeader(
       () => this.#complete(id, lessor.renew(id, this.nowMs()), done),
       (error) => done(error, 0),

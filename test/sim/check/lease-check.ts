@@ -47,7 +47,7 @@ export class LeaseCheck {
         throw new Violation("leases", `lease ${id} was reported gone but was not revoked`);
       return;
     }
-    if (!held.revokeRequested && revokedMs !== undefined && startMs > revokedMs) {
+    if (revokedMs !== undefined && startMs > revokedMs) {
       throw new Violation(
         "leases",
         `lease ${id} was reported alive at ${startMs}, after its revocation at ${revokedMs}`,

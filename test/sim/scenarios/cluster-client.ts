@@ -8,6 +8,10 @@ import {
   LeaseGrantResponseSchema,
   LeaseKeepAliveRequestSchema,
   LeaseKeepAliveResponseSchema,
+  LeaseLeasesRequestSchema,
+  LeaseLeasesResponseSchema,
+  LeaseRevokeRequestSchema,
+  LeaseRevokeResponseSchema,
   LeaseTimeToLiveRequestSchema,
   LeaseTimeToLiveResponseSchema,
   MemberAddRequestSchema,
@@ -32,7 +36,7 @@ import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { ClientNetwork } from "../clients/client-network.ts";
 import { bytesOf } from "../clients/workload.ts";
-import type { SimCluster } from "../world/sim-cluster.ts";
+import { SimCluster, type SimClusterOptions } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 
 const methods = {
@@ -42,6 +46,8 @@ const methods = {
   rangeStream: ["KV/RangeStream", RangeRequestSchema, RangeStreamResponseSchema],
   deleteRange: ["KV/DeleteRange", DeleteRangeRequestSchema, DeleteRangeResponseSchema],
   grant: ["Lease/LeaseGrant", LeaseGrantRequestSchema, LeaseGrantResponseSchema],
+  revoke: ["Lease/LeaseRevoke", LeaseRevokeRequestSchema, LeaseRevokeResponseSchema],
+  leases: ["Lease/LeaseLeases", LeaseLeasesRequestSchema, LeaseLeasesResponseSchema],
   timeToLive: ["Lease/LeaseTimeToLive", LeaseTimeToLiveRequestSchema, LeaseTimeToLiveResponseSchema],
   memberAdd: ["Cluster/MemberAdd", MemberAddRequestSchema, MemberAddResponseSchema],
   memberRemove: ["Cluster/MemberRemove", MemberRemoveRequestSchema, MemberRemoveResponseSchema],
@@ -121,4 +127,16 @@ export class ClusterClient {
     await this.#cluster.until("a response", () => isOver, 60_000);
     return promise;
   }
+}
+
+/** Starts a cluster, by default of three members, and waits until it is idle. */
+export async function startedCluster(options: Partial<SimClusterOptions> = {}) {
+  const cluster = new SimCluster({ seed: 1, size: 3, ...options });
+  const client = new ClusterClient(cluster);
+  cluster.startAll();
+  await cluster.until("a leader", () => cluster.leader !== undefined);
+  await cluster.run(5_000);
+  const leader = cluster.leader!;
+  const followers = cluster.members.filter((member) => member !== leader) as [SimMember, SimMember];
+  return { cluster, client, leader, followers };
 }

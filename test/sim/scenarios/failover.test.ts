@@ -5,18 +5,12 @@ import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts"
 import { noMember } from "../../../src/lib/ids.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
 import { bytesOf } from "../clients/workload.ts";
-import { SimCluster, type SimClusterOptions } from "../world/sim-cluster.ts";
+import type { SimClusterOptions } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
-import { ClusterClient } from "./cluster-client.ts";
+import { startedCluster } from "./cluster-client.ts";
 
 async function started(options: Partial<SimClusterOptions> = {}) {
-  const cluster = new SimCluster({ seed: 1, size: 3, ...options });
-  const client = new ClusterClient(cluster);
-  cluster.startAll();
-  await cluster.until("a leader", () => cluster.leader !== undefined);
-  await cluster.run(5_000);
-  const leader = cluster.leader!;
-  const followers = cluster.members.filter((member) => member !== leader) as [SimMember, SimMember];
+  const { cluster, client, leader, followers } = await startedCluster(options);
   const versionOf = async (key: string) =>
     (await client.call(followers[1], "range", { key: bytesOf(key) })).kvs[0]?.version;
   return { cluster, client, leader, followers, versionOf };
