@@ -25,7 +25,7 @@ import {
 import type { Entry } from "./raftpb/entry.ts";
 import { type Message, MessageType, type Snapshot } from "./raftpb/message.ts";
 
-/** Writes all scalars even when zero, except `vote`, which Raft sets only in local messages. */
+/** Writes all scalars even when zero, except `vote`, which etcd sets only in local messages. */
 export function encodeMessage(message: Message): Uint8Array {
   const buffer = new Uint8Array(messageSize(message));
   return checkFilled(buffer, writeMessage(buffer, 0, message));

@@ -34,14 +34,13 @@ export const gateTable = {
   LeaseCheckpoint: {
     default: false,
     stage: "ALPHA",
-    help: "The leader periodically replicates the remaining TTLs of leases.",
-    accepted: "remaining TTLs always survive leader changes and restarts",
+    help: "Replicate the remaining TTLs of leases even if some members run etcd. Set it on all members or none.",
   },
   LeaseCheckpointPersist: {
     default: false,
     stage: "ALPHA",
     help: "Persist the remaining TTLs of leases. Requires LeaseCheckpoint.",
-    accepted: "remaining TTLs always survive leader changes and restarts",
+    accepted: "checkpoints are always persisted",
   },
   PriorityRequest: {
     default: false,

@@ -37,6 +37,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,
+    etcdUsesCheckpoints: config.featureGates.LeaseCheckpoint,
     prioritizesRevokes: config.featureGates.PriorityRequest,
     warningApplyDurationMs: config.warningApplyDurationMs,
     corruption: {

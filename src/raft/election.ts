@@ -54,18 +54,24 @@ const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
   config.preVote && config.checkQuorum && promotable && tracker.witness === undefined;
 
 /**
+ * Whether this member may replace its leader sooner than etcd would. An etcd leader renews leases without a quorum for up to two
+ * election timeouts, and its successor extends them by only one.
+ */
+const mayReplaceEarly = (raft: Raft): boolean => mayCampaignEarly(raft) && raft.etcdPresence === "none";
+
+/**
  * The ticks after which a member campaigns. `orderPreCandidates` separates the followers of a silent leader, so they need only half of the
  * random delay. A repeated attempt has all of it, because the order has not helped.
  */
 export function campaignTicks(raft: Raft): number {
   const ticks = raft.randomizedElectionTicks;
-  const isOrdered = raft.leader !== noMember && mayCampaignEarly(raft);
+  const isOrdered = raft.leader !== noMember && mayReplaceEarly(raft);
   return isOrdered ? Math.floor((raft.config.electionTicks + ticks) / 2) : ticks;
 }
 
 /** Acts as if the election timeout had passed. The leader's next message undoes that. */
 export function suspectLeader(raft: Raft): void {
-  if (raft.role !== "follower" || !mayCampaignEarly(raft)) return;
+  if (raft.role !== "follower" || !mayReplaceEarly(raft)) return;
   raft.electionElapsed = 0;
   hup(raft, "preElection");
 }

@@ -1,13 +1,9 @@
 /**
  * A fenced proposal is appended in the term for which it was sent, or never. Its proposer may therefore repeat it after it has applied an
- * entry of a later term without it. A follower fences only for a leader that has offered it: etcd would forward the proposal.
+ * entry of a later term without it. A follower fences only for a leader that runs etclite: etcd would forward the proposal.
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { sameBytes } from "../lib/bytes.ts";
-import type { MemberId } from "../lib/ids.ts";
-
-/** In the `vote` field of a heartbeat, which etcd ignores. */
-export const fenceOffer = 1n as MemberId;
 
 /** The `context` of a fenced proposal. */
 export const fenceContext = Uint8Array.of(0x46);

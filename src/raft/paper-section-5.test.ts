@@ -3,7 +3,9 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MessageType } from "../codec/raftpb/message.ts";
+import { createMessage, MessageType } from "../codec/raftpb/message.ts";
+import { noMember } from "../lib/ids.ts";
+import { etcliteMarker } from "./etcd-presence.ts";
 import { Cluster } from "./testing/cluster.ts";
 import { createEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";
@@ -92,11 +94,16 @@ describe("5.2 leader election", () => {
     );
   });
 
-  it("with pre-votes, only the first attempt after a leader falls silent has half of the random delay", () => {
-    for (let random = 0; random < 10; random++) {
+  it("with pre-votes, only the first attempt after an etclite leader falls silent has half of the random delay", () => {
+    for (let round = 0; round < 20; round++) {
+      const random = round % 10;
+      const isEtcd = round >= 10;
       const config = { preVote: true, checkQuorum: true, randomBelow: () => random };
       const cluster = new Cluster({ size: 3, config });
       cluster.elect(1);
+      const { id: from, term } = cluster.node(1);
+      const heartbeat = { type: MessageType.heartbeat, from, to: cluster.node(2).id, term };
+      cluster.node(2).step(createMessage({ ...heartbeat, vote: isEtcd ? noMember : etcliteMarker }));
       const ticksUntilAttempt = () => {
         let ticks = 1;
         for (cluster.node(2).tick(); cluster.core(2).electionElapsed > 0; ticks++) cluster.node(2).tick();
@@ -105,7 +112,7 @@ describe("5.2 leader election", () => {
       };
       assert.deepEqual(
         [ticksUntilAttempt(), ticksUntilAttempt()],
-        [10 + Math.floor(random / 2), 10 + random],
+        [10 + (isEtcd ? random : Math.floor(random / 2)), 10 + random],
       );
     }
   });

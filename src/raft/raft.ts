@@ -9,6 +9,7 @@ import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
+import { EtcdDetector, type EtcdPresence } from "./etcd-presence.ts";
 import { isFenced } from "./fence.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import type { LogRead } from "./log/raft-log.ts";
@@ -64,8 +65,7 @@ export class Raft {
 
   /** The latest term for which this member has given up its pre-vote in favor of another. */
   yieldedTerm = 0 as Term;
-  /** The latest term whose leader has offered to fence proposals (fence.ts). */
-  fencingTerm = 0 as Term;
+  readonly etcdDetector = new EtcdDetector();
 
   /** Set while this member may lack entries or a vote that it has acknowledged. */
   recovery: Recovery | undefined;
@@ -163,6 +163,16 @@ export class Raft {
     return (
       this.tracker.isVoter(this.id) && !this.log.installingSnapshot && this.log.last >= this.requiredIndex
     );
+  }
+
+  /** On the leader, whether any member runs etcd. Elsewhere, whether the leader of this term does. */
+  get etcdPresence(): EtcdPresence {
+    if (this.role !== "leader") return this.etcdDetector.onLeaderOf(this.term);
+    // A witness is added only to two etclite voters, and it prevents their export and any promotion.
+    if (this.tracker.witness !== undefined) return "none";
+
+    const peers = [...this.tracker.progress.keys()].filter((id) => id !== this.id);
+    return this.etcdDetector.among(peers);
   }
 
   /** Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of elections. */

@@ -30,8 +30,8 @@ export interface ReplicatedLog {
   readonly commitIndex: RaftIndex;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
-  /** Whether the leader has not shown yet that it runs etclite. */
-  readonly mayFollowEtcd?: boolean;
+  /** On the leader, whether any member runs etcd. Elsewhere, whether the leader does. `possible` until they have shown it. */
+  readonly etcdPresence: "none" | "possible" | "seen";
   /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
   /** Whether another member may be serving clients while this one cannot. */

@@ -35,6 +35,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
    * for overload.
    */
   readonly prioritizesRevokes?: boolean | undefined;
+  /** The LeaseCheckpoint feature gate. etcd members are assumed to have it too, and then reset a checkpoint at a renewal. */
+  readonly etcdUsesCheckpoints?: boolean | undefined;
   /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
   readonly isStoreCache?: boolean | undefined;
   /** Set with `--initial-cluster-state auto`. */

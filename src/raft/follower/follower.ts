@@ -7,7 +7,7 @@ import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
-import { fenceOffer } from "../fence.ts";
+import { etcliteMarker } from "../etcd-presence.ts";
 import type { Raft } from "../raft.ts";
 import { mayHaveLostTerm, startRecovery } from "../recovery.ts";
 import { handleAppend } from "./append.ts";
@@ -21,7 +21,7 @@ export function stepFollower(raft: Raft, message: Message): void {
       break;
     case MessageType.heartbeat:
       recordLeaderContact(raft, message);
-      if (message.vote === fenceOffer) raft.fencingTerm = raft.term;
+      raft.etcdDetector.recordHeartbeat(message);
       handleHeartbeat(raft, message);
       break;
     case MessageType.snap:
@@ -62,7 +62,7 @@ export function recordLeaderContact(raft: Raft, message: Message): void {
 export function receivingFromLeader(raft: Raft): void {
   if (raft.electionElapsed < raft.config.electionTicks / 4) return;
   raft.electionElapsed = 0;
-  raft.send({ type: MessageType.heartbeatResp, to: raft.leader });
+  raft.send({ type: MessageType.heartbeatResp, to: raft.leader, vote: etcliteMarker });
 }
 
 function forwardToLeader(raft: Raft, message: Message): void {
@@ -83,5 +83,6 @@ function handleHeartbeat(raft: Raft, message: Message): void {
   }
   log.commitTo(commit);
   // The context confirms the leader's reads.
-  raft.send({ type: MessageType.heartbeatResp, to, context: mayHaveLostTerm(raft) ? noBytes : context });
+  const echoed = mayHaveLostTerm(raft) ? noBytes : context;
+  raft.send({ type: MessageType.heartbeatResp, to, context: echoed, vote: etcliteMarker });
 }

@@ -9,7 +9,7 @@
 import { MessageType, noEntries } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { fenceOffer } from "../fence.ts";
+import { etcliteMarker } from "../etcd-presence.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";
@@ -39,7 +39,7 @@ export function broadcastHeartbeat(raft: Raft): void {
     // Cap the commit index at the match index, because the follower's log may diverge after it.
     const commit = Math.min(progress.match, raft.log.committed) as RaftIndex;
     const logTerm = raft.log.term(commit) ?? (0 as Term);
-    raft.send({ type: MessageType.heartbeat, to: id, commit, logTerm, context, vote: fenceOffer });
+    raft.send({ type: MessageType.heartbeat, to: id, commit, logTerm, context, vote: etcliteMarker });
     progress.sentCommit = commit;
   }
 }

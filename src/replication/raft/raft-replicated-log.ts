@@ -220,8 +220,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.#loop.staleness.lagMs;
   }
 
-  get mayFollowEtcd(): boolean {
-    return !this.#options.node.canFence;
+  get etcdPresence(): ReplicatedLog["etcdPresence"] {
+    return this.#options.node.etcdPresence;
   }
 
   get stalledMs(): number {
@@ -302,7 +302,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   unappliedAfter(after: RaftIndex): Iterable<Entry> {
-    return this.#options.node.committedAfter(after);
+    // A follower may have replaced them with a snapshot.
+    return this.isLeader ? this.#options.node.committedAfter(after) : [];
   }
 
   transferLeadership(target?: MemberId): Promise<void> {

@@ -18,6 +18,7 @@ import { reconcile } from "../../replication/raft/reconcile.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { withoutV2 } from "../../state/requests/from-v2.ts";
 import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
+import { entryInCopy } from "../../state/snapshot/lease-times.ts";
 import { encodeRaftData } from "../../state/snapshot/raft-data.ts";
 import { bucketsAt, copyPlainBuckets } from "../../state/snapshot/store-buckets.ts";
 import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
@@ -125,7 +126,7 @@ async function convert(
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
       snapshot: record,
-      entries: contents.entries.map(withoutV2),
+      entries: contents.entries.map(withoutV2).map(entryInCopy),
     });
     return backend.position;
   } finally {

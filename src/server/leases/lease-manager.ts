@@ -1,5 +1,5 @@
 /**
- * Lease timing on the leader: revokes expired leases, checkpoints remaining TTLs and renews leases. Its proposals are never
+ * Lease timing on the leader: revokes expired leases, checkpoints remaining TTLs and renews leases. These proposals are never
  * forwarded to another leader, because this member's deadlines are valid only while it is the leader. A leader that was paused
  * would otherwise revoke leases that its successor keeps alive (etcd issue 15247).
  */
@@ -7,6 +7,7 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
+import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -20,6 +21,7 @@ import { leaseRevoke } from "../../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { Authentication } from "../auth/authentication.ts";
 import type { Proposer } from "../propose/proposer.ts";
+import type { EtcdServerSettings } from "../server-options.ts";
 import type { CommittedRevocations } from "./committed-revocations.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
@@ -39,12 +41,12 @@ const frequentWindowMs = 20 * 60_000;
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
   readonly clock: Clock;
-  readonly settings: Timing;
+  readonly settings: Timing & Pick<EtcdServerSettings, "etcdUsesCheckpoints">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs" | "mayFollowEtcd">;
+  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs" | "etcdPresence">;
   readonly revocations: CommittedRevocations;
   readonly logger: Logger;
-  readonly proposer: Pick<Proposer, "proposeHere">;
+  readonly proposer: Pick<Proposer, "propose" | "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
   readonly scheduler: CooperativeScheduler;
   readonly random64: () => bigint;
@@ -79,6 +81,8 @@ export class LeaseManager {
   readonly #resets = new Map<LeaseId, CheckpointReset>();
   /** The resets for the next log entry. */
   #resetBatch: CheckpointReset[] = [];
+  #isResettingAll = false;
+  #nextResetAllMs = 0;
 
   constructor(options: LeaseManagerOptions) {
     this.#options = options;
@@ -129,8 +133,9 @@ export class LeaseManager {
     const { lessor, log, revocations } = this.#options;
     if (log.leader !== noMember) {
       // etcd renews a lease without resetting its checkpoint.
-      if (!log.mayFollowEtcd) lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
+      if (log.etcdPresence === "none") lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
       this.#recordTerm(nowMs);
+      if (nowMs >= this.#nextResetAllMs && this.#mustResetAll) void this.#resetAll();
     }
     this.#tickedMs = nowMs;
     if (!lessor.isPrimary) return;
@@ -139,7 +144,7 @@ export class LeaseManager {
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#revokeExpired(nowMs);
-    this.#checkpoint(nowMs);
+    if (this.#mayCheckpoint) this.#checkpoint(nowMs);
   }
 
   /** Renews a lease, forwarding the request if this member is not the leader. */
@@ -178,8 +183,11 @@ export class LeaseManager {
     for (const done of waiters) done(undefined, 0);
   }
 
-  /** Checkpoints all leases for the next leader. Resolves when the entries are applied or have failed. */
+  /** Prepares the checkpoints of all leases for the next leader. Resolves when the entries are applied or have failed. */
   async checkpointAll(): Promise<void> {
+    if (this.#mustResetAll) await this.#resetAll();
+    if (!this.#mayCheckpoint) return;
+
     const { lessor, clock } = this.#options;
     const applied: Promise<void>[] = [];
     for (const batch of lessor.finalCheckpoints(this.nowMs(), checkpointsPerEntry)) {
@@ -193,6 +201,42 @@ export class LeaseManager {
   stop(): void {
     const error = errors.stopped();
     for (const { done } of this.#takeWaiters()) done(error, 0);
+  }
+
+  /** By default, etcd applies checkpoints but never resets them, so each of its renewals would grant only the checkpointed time. */
+  get #mayCheckpoint(): boolean {
+    const { log, settings } = this.#options;
+    if (settings.etcdUsesCheckpoints) return true;
+    return log.etcdPresence === "none" && !this.#isResettingAll;
+  }
+
+  get #mustResetAll(): boolean {
+    const { lessor, log, settings } = this.#options;
+    if (settings.etcdUsesCheckpoints || this.#isResettingAll) return false;
+    return lessor.hasCheckpoints && log.etcdPresence === "seen";
+  }
+
+  /**
+   * Resets the checkpoints from before an etcd member appeared. The followers of an etcd leader do so too: a reset can only
+   * lengthen a lease, so it may be forwarded. After a failure, a later tick starts again.
+   */
+  async #resetAll(): Promise<void> {
+    const { lessor, log, scheduler, proposer, auth, logger } = this.#options;
+    this.#isResettingAll = true;
+    try {
+      const ids = await scheduler.toPromise(lessor.listCheckpointed());
+      while (ids.length > 0 && log.etcdPresence === "seen") {
+        const checkpoints = ids.splice(-checkpointsPerEntry).map((id) => ({ id, remainingTtlSeconds: 0 }));
+        const request = { ...checkpointRequest(checkpoints), caller: auth.asRoot };
+        await new Promise<void>((resolve, reject) => {
+          proposer.propose(request, (error) => (error ? reject(error) : resolve()));
+        });
+      }
+    } catch (error) {
+      logger.warn("failed to reset lease checkpoints for an etcd member", { error: messageOf(error) });
+      this.#nextResetAllMs = this.nowMs() + pollIntervalMs;
+    }
+    this.#isResettingAll = false;
   }
 
   #recordTerm(startMs: number): void {

@@ -27,6 +27,15 @@ function restarted(rows: Map<string, Uint8Array>, nowMs: number, extendMs = 0): 
   return lessor;
 }
 
+describe("a reset that no renewal has requested", () => {
+  it("does not hide a pending checkpoint from the next renewal", () => {
+    const lessor = granted(leader(), 60);
+    assert.equal(lessor.dueCheckpoints(30_000, 1).checkpoints.length, 1);
+    lessor.checkpoint([{ id: id(1), remainingTtlSeconds: 0 }]);
+    assert.deepEqual(lessor.renew(id(1), 30_001), { kind: "renewed", ttlSeconds: 60, clearFirst: true });
+  });
+});
+
 describe("grant", () => {
   it("enforces etcd's limits", () => {
     const lessor = leader();

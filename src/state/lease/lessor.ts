@@ -73,6 +73,7 @@ export class Lessor {
   #primary: Primary | undefined;
   /** The number of promotions so far. */
   #epoch = 0;
+  #checkpointedCount = 0;
 
   constructor(options: LessorOptions) {
     this.#minTtlSeconds = options.minTtlSeconds;
@@ -90,6 +91,11 @@ export class Lessor {
 
   get isPrimary(): boolean {
     return this.#primary !== undefined;
+  }
+
+  /** Whether `listCheckpointed` would return any lease. */
+  get hasCheckpoints(): boolean {
+    return this.#checkpointedCount > 0;
   }
 
   has(id: LeaseId): boolean {
@@ -141,12 +147,13 @@ export class Lessor {
   *load(rows: Iterable<readonly [key: string, value: Uint8Array]>): Steps<void> {
     this.#primary = undefined;
     this.#leases.clear();
+    this.#checkpointedCount = 0;
     for (const [key, value] of rows) {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
       const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
-      const lease = createLease(id, ttlSeconds, row.remainingTtlSeconds);
-      lease.checkpointServedMs = this.servedMs;
+      const lease = createLease(id, ttlSeconds, 0);
+      this.#setCheckpoint(lease, row.remainingTtlSeconds);
       this.#leases.set(id, lease);
       if (this.#leases.size % leasesPerStep === 0) yield;
     }
@@ -175,6 +182,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw errors.leaseNotFound();
     this.#leases.delete(id);
+    this.#setCheckpoint(lease, 0);
     this.#primary?.untrack(lease);
     return { bucket: leaseBucket, key: leaseRowKey(id), value: undefined };
   }
@@ -188,13 +196,20 @@ export class Lessor {
     for (const { id, remainingTtlSeconds } of checkpoints) {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
-      lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
-      lease.checkpointServedMs = this.servedMs;
-      lease.isCheckpointPending = false;
+      this.#setCheckpoint(lease, remainingTtlSeconds);
+      // A reset that no renewal has requested may precede the pending checkpoint in the log.
+      if (remainingTtlSeconds > 0 || lease.isClearing) lease.isCheckpointPending = false;
       if (lease.remainingTtlSeconds === 0) lease.isClearing = false;
       rows.push(rowOf(lease));
     }
     return rows;
+  }
+
+  #setCheckpoint(lease: Lease, remainingTtlSeconds: number): void {
+    if (lease.remainingTtlSeconds > 0) this.#checkpointedCount--;
+    if (remainingTtlSeconds > 0) this.#checkpointedCount++;
+    lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
+    lease.checkpointServedMs = this.servedMs;
   }
 
   // Leader-only operations.

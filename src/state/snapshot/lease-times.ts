@@ -4,7 +4,10 @@
  * time, before which no client can renew, so each lease in it gets its full granted TTL.
  */
 import { withFullTtl } from "../../codec/lease-row.ts";
+import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { leaseBucket } from "../lease/lessor.ts";
+import { checkpointRequest, leaseCheckpoint } from "../requests/lease/lease-checkpoint.ts";
 
 export interface LeaseTimesOption {
   /** Keep remaining TTLs, because the snapshot is for a member of a running cluster. */
@@ -18,4 +21,14 @@ export function valueInCopy(
   { keepsLeaseTimes }: LeaseTimesOption,
 ): Uint8Array {
   return bucket === leaseBucket && !keepsLeaseTimes ? withFullTtl(value) : value;
+}
+
+/** Rewrites a log entry that accompanies a copy, so that replaying it leaves every lease with its full TTL. */
+export function entryInCopy(entry: Entry): Entry {
+  if (entry.type !== EntryType.normal) return entry;
+  const { header, body } = decodeRaftRequest(entry.data);
+  if (body.kind !== "request" || body.field !== leaseCheckpoint.field) return entry;
+
+  const resets = leaseCheckpoint.decode(body.bytes).map(({ id }) => ({ id, remainingTtlSeconds: 0 }));
+  return { ...entry, data: encodeRaftRequest(header, body.field, checkpointRequest(resets).bytes) };
 }
