@@ -114,7 +114,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  firstSeed: 6,
+  firstSeed: 8,
   equivalent:
     "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
@@ -183,6 +183,7 @@ const compactionTakesDeletion: InjectedEtcdBug = {
   equivalent:
     "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
+  firstSeed: 3,
   faults: [],
   changesHistory: true,
   onStore: (store) => {
