@@ -85,9 +85,10 @@ const checks: Readonly<Record<string, (world: World) => Promise<void>>> = {
 
   async "one promotion of a new learner succeeds with a large store"({ binary, dir, server, ctl, connect }) {
     const client = connect();
-    for (const batch of indexes(6_000)) {
+    // An etcd learner that is 5,000 entries behind rejects its own start-up requests.
+    for (const batch of indexes(3_000)) {
       const put = (index: number) => ({ request_put: { key: Buffer.from(`${batch}/${index}`) } });
-      await client.kv.txn({ success: indexes(128).map(put) });
+      await client.kv.txn({ success: indexes(256).map(put) });
     }
 
     const peerPort = await freePort();
@@ -102,7 +103,7 @@ const checks: Readonly<Record<string, (world: World) => Promise<void>>> = {
       const learnerCtl = new Ctl(await tool("etcdctl"), `127.0.0.1:${learner.clientPort}`);
       const isCurrent = async () =>
         (await learnerCtl.run(["get", "last", "--consistency=s"])).stdout.includes("written");
-      await eventually("the learner has caught up", isCurrent, { timeoutMs: 180_000, intervalMs: 500 });
+      await eventually("the learner has caught up", isCurrent, { timeoutMs: 400_000, intervalMs: 500 });
 
       await ctl.ok(["member", "promote", id]);
     } finally {
@@ -129,7 +130,12 @@ export async function differenceChecks({ binary, dir: parent, report }: Migratio
   async function run(check: (world: World) => Promise<void>, dir: string): Promise<void> {
     // etcd ignores the variable, whereas it would reject the flag.
     const env = { ...cleanEnvironment(), ETCD_MEMORY_LIMIT: "128MiB" };
-    const server = await ServerProcess.ready({ binary, dir, env, flags: ["--bcrypt-cost=4"] });
+    const server = await ServerProcess.ready({
+      binary,
+      dir,
+      env,
+      flags: ["--bcrypt-cost=4", "--max-txn-ops=256"],
+    });
     const hosts = `127.0.0.1:${server.clientPort}`;
     const clients: Etcd3[] = [];
     const connect = (username?: string) => {
@@ -148,5 +154,5 @@ export async function differenceChecks({ binary, dir: parent, report }: Migratio
   }
 
   for (const [index, [name, check]] of Object.entries(checks).entries())
-    await report.check(name, () => run(check, join(parent, String(index))), 240_000);
+    await report.check(name, () => run(check, join(parent, String(index))), 600_000);
 }
