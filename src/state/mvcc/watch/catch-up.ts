@@ -16,6 +16,8 @@ const cursorsMax = 8;
  * own.
  */
 const joinDistance = 1024;
+/** Bounds the duration of a merge. With more watchers, a cursor spends its time on them and not on reading. */
+const mergedWatchersMax = 2048;
 
 export class CatchUps {
   #cursors: Cursor[] = [];
@@ -41,6 +43,32 @@ export class CatchUps {
     if (this.#cursors.length === 0) return undefined;
     this.#nextIndex = (this.#nextIndex + 1) % this.#cursors.length;
     return this.#cursors[this.#nextIndex];
+  }
+
+  /**
+   * Moves the watchers of an idle cursor back to an earlier one, if that lengthens their way to `head` by at most half. The
+   * rest of the history is then read once instead of twice. Returns false if there is no such cursor.
+   */
+  merge(cursor: Cursor, head: Revision): boolean {
+    // Writers wait for a recovering cursor.
+    if (cursor.isBusy || cursor.isRecovering || cursor.index.size > mergedWatchersMax) return false;
+
+    const { position } = cursor;
+    const furthest = Math.max(position, cursor.mergedPosition);
+    const earliest = furthest - (head - furthest) / 2;
+    const isSuitable = (other: Cursor) =>
+      other !== cursor && !other.isRecovering && other.position >= earliest && other.position <= position;
+    const target = this.#cursors.find(isSuitable);
+    if (target === undefined) return false;
+
+    target.mergedPosition = Math.max(target.mergedPosition, furthest);
+    for (const watcher of cursor.index.all()) {
+      watcher.advanceTo(position);
+      target.index.add(watcher);
+      watcher.cursor = target;
+    }
+    this.#close(cursor);
+    return true;
   }
 
   rewindAll(): void {

@@ -9,6 +9,8 @@ export class Cursor {
   position: Revision;
   /** True if one of its watchers fell behind on new events and that watcher's client is reading again. */
   isRecovering = false;
+  /** The highest position from which watchers were moved back to this cursor. It bounds their total delay. */
+  mergedPosition = 0;
   /** The work in progress, and the position at which it started. */
   #work: { readonly steps: Steps<void>; readonly from: Revision } | undefined;
 

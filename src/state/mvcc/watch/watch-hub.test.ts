@@ -652,3 +652,29 @@ describe("the history that watchers need", () => {
     }
   });
 });
+
+it("reads the history once for watchers that resume at nearby revisions, and delays no recent one", () => {
+  const { backend, put, flush, watch, deliver, sink } = setUp();
+  for (let count = 0; count < 10_000; count++) put("a");
+  flush();
+
+  let rows = 0;
+  const history = backend.history.bind(backend);
+  backend.history = (...query) => {
+    const versions = history(...query);
+    rows += versions.length;
+    return versions;
+  };
+  const starts = [9_900, 1_500, 1_200, 900, 600, 300, 2];
+  for (const start of starts) watch("a", "", { startRevision: start as Revision });
+  deliver();
+  assert.ok(rows < 15_000, `read ${rows} rows`);
+
+  const responses = sink.received.filter((response) => response.kind === "events");
+  assert.ok(responses.findLastIndex(({ id }) => id === 0n) < 10, "the recent watcher has waited");
+  for (const [at, start] of starts.entries()) {
+    const events = responses.filter(({ id }) => id === BigInt(at)).flatMap((response) => response.events);
+    assert.equal(events.length, 10_002 - start);
+    assert.ok(events.every(({ modRevision }, offset) => modRevision === start + offset));
+  }
+});

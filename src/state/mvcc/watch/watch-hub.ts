@@ -151,6 +151,8 @@ export class WatchHub implements StreamOwner {
   stepCatchUp(): number {
     const cursor = this.#catchUps.next();
     if (cursor === undefined) return 0;
+    if (this.#catchUps.merge(cursor, this.#synced.position)) return 0;
+
     const before = cursor.delivered;
     cursor.step(() => this.#catchUp(cursor));
     return cursor.isRecovering ? cursor.delivered - before : 0;
