@@ -44,6 +44,7 @@ export function settingsOf(config: Config): RaftServerSettings {
       checkMs: config.corruptCheckTimeMs,
       compactHashCheckMs: config.featureGates.CompactHashCheck ? config.compactHashCheckTimeMs : 0,
     },
+    compactionReadsAll: config.featureGates.CompactHashCheck,
     compactionPace: {
       batchRows: config.compactionBatchLimit > 0 ? config.compactionBatchLimit : Number.MAX_SAFE_INTEGER,
       sleepMs: Math.max(0, config.compactionSleepIntervalMs),

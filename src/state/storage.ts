@@ -12,6 +12,7 @@ import { BackendCorruptError, unlessCorrupt } from "../storage/backend/errors.ts
 import type { Proposals } from "./apply/proposal.ts";
 import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
+import { HashSpans } from "./mvcc/read/hash-spans.ts";
 import type { MvccStore } from "./mvcc/store.ts";
 import type { BackendPair } from "./snapshot/backend-pair.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
@@ -28,6 +29,8 @@ export interface StorageSettings {
   readonly snapshotCount: number;
   /** If undefined, compaction does not sleep between batches. */
   readonly compactionPace?: CompactionPaceSettings | undefined;
+  /** Set with CompactHashCheck, whose purpose is that each compaction verifies all rows. */
+  readonly compactionReadsAll?: boolean;
   /**
    * Set when old entries are replayed without clients or peers. Revision times and compaction hashes are then not
    * recorded, no periodic work runs, and a full disk or a failed compaction is fatal.
@@ -198,10 +201,11 @@ export class Storage {
   }
 }
 
-function hashesOf({ store, logger, scheduler }: StorageOptions): CompactionHashes {
+function hashesOf({ store, logger, scheduler, settings }: StorageOptions): CompactionHashes {
+  const spans = settings.compactionReadsAll ? undefined : new HashSpans();
   return new CompactionHashes({
     logger: logger.at("mvcc"),
-    hash: (revision, previous) => store.hashByRevision(revision, previous),
+    hash: (revision, previous) => store.hashByRevision(revision, previous, spans),
     run: (steps) => scheduler.toPromise(steps),
   });
 }

@@ -34,6 +34,7 @@ import { keyBytesOf, toKeyValue } from "./overlay/memtable.ts";
 import { changesAfter } from "./read/changes.ts";
 import { type FindRequest, type FoundKeys, findKeys } from "./read/find-keys.ts";
 import { hashAll, hashByRevision } from "./read/hash.ts";
+import type { HashSpans } from "./read/hash-spans.ts";
 import { KeyCount } from "./read/key-count.ts";
 import { leaseKeys } from "./read/lease-keys.ts";
 import { type Level, type LevelRequest, readLevel } from "./read/level.ts";
@@ -299,11 +300,12 @@ export class MvccStore {
    * etcd's HashKV: hashes all versions up to `revision` (0 or less: the latest) that compaction would retain.
    * If `compacted` is given, it replaces the compact revision. That reproduces the hash that etcd records for
    * a compaction, which it computes relative to the previous compaction before it removes any version.
+   * `spans` carries the reusable part of that work from one compaction to the next.
    * @throws EtcdError ErrCompacted or ErrFutureRev.
    */
-  hashByRevision(revision: number, compacted?: Revision): DiskSteps<RevisionHash> {
+  hashByRevision(revision: number, compacted?: Revision, spans?: HashSpans): DiskSteps<RevisionHash> {
     if (compacted === undefined) return this.#hashes.hash(revision);
-    return hashByRevision(this.#layers, this.#pins, revision, compacted);
+    return hashByRevision(this.#layers, this.#pins, revision, compacted, spans);
   }
 
   /** Hashes all retained versions and the rows of the given buckets. */

@@ -41,7 +41,7 @@ export interface KeyMetadata {
 
 export interface Version extends KeyMetadata {
   readonly value: Uint8Array;
-  /** An opaque reference to the key's previous version, for `Backend.versionAt`. Only `history` may set it. */
+  /** An opaque reference to the key's previous version, for `Backend.versionAt`. Only the history has it. */
   readonly link?: number | undefined;
 }
 
@@ -54,6 +54,8 @@ export interface ValueDigest {
 /** If `digest` is set, it stands for the value, and `value` is empty. */
 export interface DigestedVersion extends Version {
   readonly digest?: ValueDigest;
+  /** Set by `historyDigests`: the `link` of the key's next version. IDs are positive, and increase along the history. */
+  readonly id?: number;
 }
 
 /** The free disk space that new data always leaves for the WAL and for a compaction. */

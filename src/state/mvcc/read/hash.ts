@@ -26,6 +26,7 @@ import type {
 } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { RevisionHash } from "../types.ts";
+import type { HashSpans, SpanSource } from "./hash-spans.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { readMeta } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
@@ -44,13 +45,14 @@ const changedKeysMax = 65_536;
 /**
  * Computes HashKV at revision `requested`. If `compacted` is given, computes the hash of a compaction at
  * `requested`, with `compacted` as the previous compact revision. The versions between `compacted` and the
- * actual compact revision must still exist.
+ * actual compact revision must still exist. With `spans`, it reuses the work of the previous compaction.
  */
 export function* hashByRevision(
   layers: Layers,
   pins: ReadPins,
   requested: number,
   compacted?: Revision,
+  spans?: HashSpans,
 ): DiskSteps<RevisionHash> {
   const { revision } = layers;
   const compactRevision = compacted ?? layers.compactRevision;
@@ -61,7 +63,7 @@ export function* hashByRevision(
   // that retains its revision waits for it.
   const oldest = Math.max(compactRevision, 0) as Revision;
   const hash = yield* pins.read({ revision: hashRevision, oldest, expiresAfter: hashRevision }, (view) =>
-    new Hasher(view, compactRevision, compacted !== undefined).run(),
+    new Hasher(view, compactRevision, compacted !== undefined).run(spans),
   );
   return { hash, hashRevision, compactRevision, revision };
 }
@@ -90,6 +92,8 @@ export function* hashAll(
 
 class Hasher {
   #crc = crc32c(fromBinaryKey("key"));
+  /** The number of rows' bytes in `#crc`. */
+  #bytes = 0;
   readonly #view: ReadView;
   readonly #compactRevision: Revision;
   /** Encoded rows that are not in `#crc` yet, up to `#batchEnd`. The CRC is several times faster on long inputs. */
@@ -115,14 +119,19 @@ class Hasher {
   /** Returns the hash of all rows added so far. */
   #sum(): number {
     this.#crc = crc32cOfView(this.#batchView, 0, this.#batchEnd, this.#crc);
+    this.#bytes += this.#batchEnd;
     this.#batchEnd = 0;
     return this.#crc;
   }
 
-  *run(): DiskSteps<number> {
+  *run(spans: HashSpans | undefined): DiskSteps<number> {
     const view = this.#view;
     yield* this.#checkForLiveKeys();
     yield* this.#collectChangedKeys();
+    const isInBackend = view.backend.historyDigests !== undefined && !view.touchesOverlay;
+    if (spans !== undefined && isInBackend && this.#atCompaction === undefined)
+      return yield* this.#runOnSpans(spans);
+
     const prefetcher = view.backend.prefetchHistory?.(this.#isCompactionHash ? "digests" : "values");
     let position = { revision: 0 as Revision, sub: 0 };
     for (;;) {
@@ -151,6 +160,25 @@ class Hasher {
       }
     }
     return this.#sum();
+  }
+
+  #runOnSpans(spans: HashSpans): DiskSteps<number> {
+    const view = this.#view;
+    const readsAll = !spans.follows(this.#compactRevision);
+    const prefetcher = readsAll ? view.backend.prefetchHistory?.("digests") : undefined;
+    const source: SpanSource = {
+      *read(position, limit) {
+        yield prefetcher?.before(position);
+        return view.backend.historyDigests!(position, limit, bytesPerStep);
+      },
+      hash: (versions) => {
+        this.#crc = 0;
+        this.#bytes = 0;
+        for (const version of versions) this.#add(version);
+        return { crc: this.#sum(), bytes: this.#bytes };
+      },
+    };
+    return spans.hash(source, this.#crc, this.#compactRevision, view.revision);
   }
 
   /** Reads a page of the history, without its large values if the backend has their digests. */
@@ -245,6 +273,7 @@ class Hasher {
   #addValueAndLease({ valueBytes, crc32c }: ValueDigest, lease: LeaseId): void {
     this.#batchEnd = writeLength(this.#batch, this.#batchEnd, valueTag, valueBytes);
     this.#crc = combineCrc32c(this.#sum(), crc32c, valueBytes);
+    this.#bytes += valueBytes;
     this.#batchEnd = writeBigField(this.#batch, 0, leaseTag, lease);
   }
 

@@ -85,9 +85,10 @@ export class ListReader {
   historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
     const versions: DigestedVersion[] = [];
     this.#readHistory(versions, after, { limit, bytes }, (row): DigestedVersion => {
-      if (typeof row.value !== "string") return this.#versionOf(row, false);
+      if (typeof row.value !== "string") return { ...this.#versionOf(row, false), id: row.seq };
       verifyValue(row, this.#file);
-      return { ...versionFrom(row, toBinaryKey(row.key), noBytes), digest: parseReference(row.value) };
+      const version = versionFrom(row, toBinaryKey(row.key), noBytes, row.prev);
+      return { ...version, id: row.seq, digest: parseReference(row.value) };
     });
     return versions;
   }
