@@ -10,6 +10,7 @@ import { assert } from "../../../lib/assert.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
+import { suspendAccessTime } from "./access-time.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";
 import { insertBlockTotals } from "./free-blocks.ts";
 import { applicationId, schema, schemaVersion } from "./schema.ts";
@@ -67,6 +68,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     const isCheckpointed = tryCheckpoint(db, file, options.sync);
     verify(db, file);
     if (isCheckpointed) verifyLength(db, file);
+    suspendAccessTime(file);
     // The process that created the file may have crashed before it synced the directory.
     syncDirBlocking(dirname(file));
     return db;
@@ -156,6 +158,10 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
   // On macOS, a plain fsync lets the drive reorder a checkpoint's writes. Other platforms ignore this.
   pragmaValue(db, "fullfsync = ON");
   pragmaValue(db, "wal_autocheckpoint = 0");
+
+  // A read creates the -wal file.
+  pragmaValue(db, "schema_version");
+  suspendAccessTime(`${file}-wal`);
 }
 
 /** Opens a read-only connection. */

@@ -13,6 +13,7 @@ import { crc32 } from "../../../lib/runtime/crc32.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
+import { suspendAccessTime } from "./access-time.ts";
 import { valueChecksum } from "./checksums.ts";
 import { FreeBlocks } from "./free-blocks.ts";
 import type { MetaWriter } from "./meta-writer.ts";
@@ -295,6 +296,7 @@ export class ValueWriter {
   #open(): number {
     if (this.#descriptor === undefined) {
       this.#descriptor = openSync(this.#path, constants.O_RDWR | constants.O_CREAT, 0o600);
+      suspendAccessTime(this.#path);
       if (this.#options.sync) syncDirBlocking(dirname(this.#path));
     }
     return this.#descriptor;
