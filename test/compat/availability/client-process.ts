@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";
 import { eventually } from "../../framework/report.ts";
-import { fetchBinary, fetchPackage, node } from "../../framework/runtimes.ts";
-import { buildGoBinary } from "../../framework/tools.ts";
+import { fetchBinary, node } from "../../framework/runtimes.ts";
+import { buildGoBinary, etcd3Installation } from "../../framework/tools.ts";
 import type { Observation, WorkloadSettings } from "./workload.ts";
 
 export interface Library {
@@ -24,7 +24,7 @@ export async function prepareLibraries(): Promise<Library[]> {
     {
       name: "etcd3",
       command: [await fetchBinary(node), join(import.meta.dirname, "etcd3-workload.ts")],
-      cwd: await fetchPackage({ name: "etcd3", version: "1.1.2" }),
+      cwd: await etcd3Installation(),
       resendsWrites: true,
     },
     { name: "etclite/client", command: [process.execPath, join(import.meta.dirname, "etclite-workload.ts")] },

@@ -17,6 +17,9 @@ const zeroWhenSick: readonly Measure[] = ["failed once noticed", "missed events"
 export function shortfalls(fault: Pick<Fault, "isSickState">, rounds: readonly Round[]): string[] {
   return rounds[0]!.etclite.flatMap(({ library }, at) =>
     measures.flatMap((measure) => {
+      // Under other faults, it depends on their timing which failures fall into that period.
+      if (measure === "failed once noticed" && !fault.isSickState) return [];
+
       const countsOf = (server: Server) => rounds.map((round) => round[server][at]!.counts[measure]);
       const mustBeZero = fault.isSickState && zeroWhenSick.includes(measure);
       const reference = mustBeZero ? [0] : countsOf("etcd");
