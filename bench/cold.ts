@@ -80,7 +80,7 @@ export function coldWithLimit(context: Context): Promise<void> {
 }
 
 /** Time for both servers to write preloaded keys to their databases, so that the read does not pay for that. */
-const flushMs = 6_000;
+export const flushMs = 6_000;
 const keyBytes = 40;
 
 function measure(context: Context, subject: Subject, shape: Shape, workload: Requests | FirstRead) {

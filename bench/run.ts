@@ -13,12 +13,13 @@ import { applicationNames } from "./applications.ts";
 import { coldNames } from "./cold.ts";
 import type { Context, Subject } from "./context.ts";
 import { shapes } from "./deployment.ts";
+import { growthNames } from "./growth.ts";
 import { drawChart, record } from "./publish.ts";
 import { Results } from "./results.ts";
 import { publishedNames, workloads } from "./workloads.ts";
 
 const allNames = workloads.flatMap(({ names }) => names);
-const comparedNames = [...coldNames, ...applicationNames];
+const comparedNames = [...coldNames, ...applicationNames, ...growthNames];
 
 const { values: options } = parseArgs({
   options: {
@@ -72,7 +73,7 @@ Options of cold, applications and protocols:
   --flag=FLAG           additional flag for both servers; repeatable
   --etclite-flag=FLAG   additional flag for etclite only; repeatable
 
-Options of cold and applications:
+Options of cold and applications (--workloads also for growth):
   --workloads LIST      ${comparedNames.join()}
   --shapes LIST         cluster (${shapes.cluster.title}), plain (without TLS), single (one member)
   --peer-latency MS     one-way latency between members (default 0)`);

@@ -7,6 +7,7 @@ import { failover } from "./cluster/failover.ts";
 import { clusterThroughput } from "./cluster/throughput.ts";
 import { cold, coldWithLimit } from "./cold.ts";
 import type { Context } from "./context.ts";
+import { growth } from "./growth.ts";
 import { compareWithKine } from "./kine.ts";
 import { kubernetes } from "./kubernetes.ts";
 import { million } from "./million.ts";
@@ -31,6 +32,7 @@ export const publishedNames = [
   "kubernetes",
   "cold",
   "applications",
+  "growth",
   "startup",
   "memory",
   "start",
@@ -42,6 +44,7 @@ export const workloads: readonly Workload[] = [
   { names: ["cold"], run: (context) => cold(context) },
   { names: ["cold-limit"], run: coldWithLimit },
   { names: ["applications"], run: (context) => applications(context) },
+  { names: ["growth"], run: growth },
   { names: ["value-sizes"], run: valueSizes },
   { names: ["protocols"], run: protocols },
   { names: ["puts"], run: (context) => throughput(context, "puts") },
