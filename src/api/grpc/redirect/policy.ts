@@ -41,6 +41,7 @@ const retryHoldMsMax = 1000;
 const deadlineFraction = 0.25;
 
 const watchPath = "/etcdserverpb.Watch/Watch";
+const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
 
 /** Only clientv3 and etclite's client send this header. Both retry calls and resume streams after `noConnection`. */
 const followsRedirects = (call: GrpcCall): boolean =>
@@ -71,16 +72,19 @@ export class RedirectPolicy {
     if (!this.#mayRedirect(call)) return asEtcd;
     if (asEtcd === undefined && isLocalRequest(call.path, message, settings.maxTxnOps)) return undefined;
 
+    // etcd responds to these without waiting for a quorum, so that is the least that a caller must get.
+    const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isDown);
+
     if (followsRedirects(call)) {
       const retriedMs = this.#retries.record(call, message);
-      if (asEtcd !== undefined && this.#hasNoOtherMember(call, retriedMs)) return asEtcd;
+      if (hasLocalResponse && this.#hasNoOtherMember(call, retriedMs)) return asEtcd;
 
       const backoffMs = Math.min(retryHoldFraction * retriedMs, retryHoldMsMax);
       const deadlineMs = deadlineFraction * (call.timeoutMs ?? Number.POSITIVE_INFINITY);
       return this.#redirect(call, Math.min(Math.max(availability.graceMs, backoffMs), deadlineMs));
     }
 
-    if (asEtcd !== undefined) return asEtcd;
+    if (hasLocalResponse) return asEtcd;
     const waitMs = this.#untilLastingMs;
     return waitMs === 0 || this.#isDown ? this.#redirect(call, waitMs) : undefined;
   }

@@ -166,6 +166,15 @@ describe("requests to a member that cannot serve", () => {
     assert.ok(clock.monotonicMs() < deadlineMs);
   });
 
+  it("get the local list of leases if they find no other member", async () => {
+    const { clock, request, retry } = await setUp("leaderless");
+    const path = "/etcdserverpb.Lease/LeaseLeases";
+    await clock.advance(10_000);
+    assert.deepEqual(request(path).outcome, ["noConnection"]);
+    assert.deepEqual(await retry(() => request(path)), ["served"]);
+    assert.deepEqual(request(path, { client: "other gRPC" }).outcome, ["served"]);
+  });
+
   it("of other clients wait for the request timeout, and get the real error over HTTP", async () => {
     const { clock, request } = await setUp("leaderless");
     await clock.advance(6_900);
