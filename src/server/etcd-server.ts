@@ -26,6 +26,7 @@ import type { Lessor } from "../state/lease/lessor.ts";
 import type { Cluster } from "../state/membership/cluster.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { MvccStore } from "../state/mvcc/store.ts";
+import type { RevokedKeys } from "../state/mvcc/types.ts";
 import type { WatchHub } from "../state/mvcc/watch/watch-hub.ts";
 import { leaseRevoke } from "../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../state/requests/request-kind.ts";
@@ -57,7 +58,6 @@ import {
 } from "./propose/large-writes.ts";
 import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
-
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
 
 /** How long a member that cannot reach its leader delays the error "future revision". */
@@ -503,7 +503,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     result: unknown,
   ): void {
     if (request === undefined) return;
-    if (!error && request.kind === leaseRevoke && (result as readonly string[]).length > 0) this.#leaseEnds++;
+    if (!error && request.kind === leaseRevoke && (result as RevokedKeys).count > 0) this.#leaseEnds++;
     this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
       this.machine.isPermitted(proposed),
     );

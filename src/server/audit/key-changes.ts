@@ -8,6 +8,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/kv.ts";
+import type { RevokedKeys } from "../../state/mvcc/types.ts";
 import type { ChangeList } from "../../state/requests/request-kind.ts";
 import { binaryKeyJson, keyJson } from "./json-text.ts";
 
@@ -34,9 +35,9 @@ export class KeyChanges implements ChangeList {
     this.#texts.push(`{"delete":${keyJson(key)}${range}}`);
   }
 
-  deleteAll(keys: readonly string[]): void {
-    for (const key of keys.slice(0, changesMax)) this.#texts.push(`{"delete":${binaryKeyJson(key)}}`);
-    this.#count += keys.length;
+  deleteAll({ count, firstKeys }: RevokedKeys): void {
+    for (const key of firstKeys.slice(0, changesMax)) this.#texts.push(`{"delete":${binaryKeyJson(key)}}`);
+    this.#count += count;
   }
 
   txn({ success, failure }: TxnRequest, { succeeded, responses }: TxnResponse): void {

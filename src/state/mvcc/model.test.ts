@@ -57,8 +57,10 @@ function modelResponse(model: NaiveEtcd, op: Op): unknown {
       return model.compact(op.revision);
     case "grant":
       return model.grant(op.lease);
-    case "revoke":
-      return model.revoke(op.lease);
+    case "revoke": {
+      const firstKeys = model.revoke(op.lease);
+      return { count: firstKeys.length, firstKeys };
+    }
   }
 }
 
@@ -96,7 +98,7 @@ class Run {
   constructor(seed: number, backend: Backend) {
     this.#random = new Random(seed);
     this.#generator = new RandomOps(this.#random);
-    this.#tested = new StoreUnderTest(backend);
+    this.#tested = new StoreUnderTest(backend, seed);
   }
 
   async run(): Promise<void> {
@@ -303,7 +305,7 @@ class Run {
     while (after < store.revision) {
       const slice = finish(store.changes(after, this.#random.between(1, 10), 200));
       assert.ok(slice.upTo > after, "a slice makes progress");
-      for (const version of slice.versions) {
+      for (const version of [slice.versions, ...(slice.rest ?? [])].flat()) {
         assert.ok(version.modRevision > after && version.modRevision <= slice.upTo);
         found.push(
           `${version.modRevision}.${version.sub} ${version.key} ${version.version} ${version.value}`,

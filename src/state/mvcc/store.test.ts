@@ -430,11 +430,11 @@ describe("leases and metadata", () => {
     store.seal();
     assert.equal(names(), "a b c");
     const before = store.revision;
-    assert.equal(finish(store.applyLeaseRevoke(lease, next(), term)).length, 3);
+    assert.equal(finish(store.applyLeaseRevoke(lease, next(), term)).count, 3);
     assert.equal(store.revision, before + 1);
     assert.equal(keys(range("a", "z")), "left moved");
     assert.equal(names(), "");
-    assert.equal(finish(store.applyLeaseRevoke(lease, next(), term)).length, 0);
+    assert.equal(finish(store.applyLeaseRevoke(lease, next(), term)).count, 0);
     assert.equal(store.revision, before + 1, "revoking a lease without keys creates no revision");
   });
 

@@ -55,8 +55,9 @@ import { ReadPins } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
-import type { ChangeSlice, LeaseLookup, RevisionHash } from "./types.ts";
+import type { ChangeSlice, LeaseLookup, RevisionHash, RevokedKeys } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
+import { writeLeaseRevoke } from "./write/apply-lease-revoke.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
 
@@ -351,25 +352,9 @@ export class MvccStore {
     return { ...response, revision: layers.writeRevision };
   }
 
-  /**
-   * Deletes the keys attached to a lease in one revision, and returns them as binary strings. Creates no
-   * revision if there are no keys.
-   */
-  applyLeaseRevoke(lease: LeaseId, index: RaftIndex, term: Term): Steps<readonly string[]> {
-    return this.#write(index, term, () => this.#removeLeaseKeys(lease));
-  }
-
-  *#removeLeaseKeys(lease: LeaseId): Steps<readonly string[]> {
-    const layers = this.#layers;
-    const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
-    for (let i = 0; i < keys.length; i++) {
-      // Verify the key's row now, so that corruption fails this entry instead of the write of the entire
-      // memtable.
-      layers.metadataWritten(keys[i]!);
-      layers.remove(keys[i]!, fromBinaryKey(keys[i]!));
-      if (i % 256 === 255) yield;
-    }
-    return keys;
+  /** Deletes the keys attached to a lease in one revision. Creates no revision if there are no keys. */
+  applyLeaseRevoke(lease: LeaseId, index: RaftIndex, term: Term): Steps<RevokedKeys> {
+    return this.#write(index, term, () => writeLeaseRevoke(this.#layers, lease));
   }
 
   /** Drives one transaction from begin to commit. */
@@ -424,14 +409,18 @@ export class MvccStore {
 
   /** Returns the keys attached to a lease, in key order. */
   *keysOfLease(lease: LeaseId): Steps<Uint8Array[]> {
+    const keys: Uint8Array[] = [];
+    yield* this.visitKeysOfLease(lease, (key) => keys.push(key));
+    return keys;
+  }
+
+  /** Like `keysOfLease`, but does not retain the keys. */
+  *visitKeysOfLease(lease: LeaseId, visit: (key: Uint8Array) => void): Steps<void> {
     const layers = this.#layers;
-    const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
-    const bytes: Uint8Array[] = [];
-    for (const key of keys) {
-      bytes.push(fromBinaryKey(key));
-      if (bytes.length % 1024 === 0) yield;
+    for (const keys of leaseKeys(new ReadView(layers, layers.revision), lease)) {
+      if (keys === undefined) yield;
+      else for (const key of keys) visit(fromBinaryKey(key));
     }
-    return bytes;
   }
 
   readMeta(bucket: string): Steps<Map<string, Uint8Array>> {

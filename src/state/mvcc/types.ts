@@ -34,6 +34,18 @@ export interface RevisionHash {
   readonly revision: Revision;
 }
 
+export const revokedKeysListedMax = 100;
+
+/** The keys that were deleted with a lease. */
+export interface RevokedKeys {
+  readonly count: number;
+  /** Up to `revokedKeysListedMax` keys, in key order. */
+  readonly firstKeys: readonly BinaryKey[];
+}
+
+/** Consecutive parts of the history. Each takes one step to read, and may be empty. */
+export type VersionPages = Generator<readonly Version[], void, undefined>;
+
 /** Changes in order. Contains only complete revisions. */
 export interface ChangeSlice {
   /**
@@ -42,6 +54,11 @@ export interface ChangeSlice {
    */
   readonly corruption?: BackendCorruptError;
   readonly versions: readonly Version[];
+  /**
+   * Set if the slice is one revision that is too large to hold: its changes after `versions`. Reading them may throw
+   * BackendCorruptError. They are incomplete if a compaction passes the revision while it is not pinned.
+   */
+  readonly rest?: VersionPages;
   /** All changes up to and including this revision are in this slice or precede it. */
   readonly upTo: Revision;
 }

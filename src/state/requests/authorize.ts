@@ -35,11 +35,8 @@ function* checkKeys(
   caller: Caller | undefined,
   leases: readonly LeaseId[],
 ): Steps<void> {
-  let checked = 0;
-  for (const id of leases) {
-    for (const key of yield* store.keysOfLease(id)) {
-      checkWrite(auth.state, caller, key);
-      if (++checked % 256 === 0) yield;
-    }
+  for (const [at, id] of leases.entries()) {
+    if (at > 0) yield;
+    yield* store.visitKeysOfLease(id, (key) => checkWrite(auth.state, caller, key));
   }
 }

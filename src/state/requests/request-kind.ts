@@ -11,6 +11,7 @@ import type { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse }
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { Caller } from "../auth/caller.ts";
+import type { RevokedKeys } from "../mvcc/types.ts";
 import type { ApplyState } from "./apply-state.ts";
 import type { OperationCounts } from "./operation-counts.ts";
 
@@ -91,7 +92,7 @@ export interface ChangeList {
   put(key: Uint8Array): void;
   deleteRange(request: DeleteRangeRequest, response: DeleteRangeResponse): void;
   /** `keys` are binary strings. */
-  deleteAll(keys: readonly string[]): void;
+  deleteAll(keys: RevokedKeys): void;
   txn(request: TxnRequest, response: TxnResponse): void;
 }
 

@@ -10,6 +10,7 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Backend, Retry, SealedMemtable } from "../../storage/backend/backend.ts";
 import { isStoreFull } from "../../storage/backend/errors.ts";
+import { expandedBytesOf } from "../../storage/backend/range-tombstone.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import { WritePace } from "./write-pace.ts";
 
@@ -70,7 +71,8 @@ interface HoldWaiter {
 }
 
 /** A low estimate, because a write that does not fit after all only fails and is repeated. */
-const diskBytesOf = ({ versions }: SealedMemtable): number =>
+const diskBytesOf = ({ versions, rangeTombstones = [] }: SealedMemtable): number =>
+  expandedBytesOf(rangeTombstones) +
   versions.reduce((bytes, { key, value }) => bytes + 2 * (key.length + 32) + value.length, 16_384);
 
 function nothingToRelease(): void {
@@ -278,6 +280,8 @@ export class StoreWriter {
     this.#pace.end(clock.monotonicMs());
     store.dropSealed();
     this.#seenBytes = store.overlayBytes;
+    // Otherwise new data could take the allowance of a large entry that has left the overlay.
+    this.#largeBytes = Math.min(this.#largeBytes, store.overlayBytes);
     if (this.#halted) {
       this.#onHalted?.();
       return;

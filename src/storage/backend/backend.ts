@@ -122,12 +122,30 @@ export interface BackendPosition {
 }
 
 /**
+ * Stands for the tombstones of all keys from `firstKey` to `lastKey` that are live just before change `sub` of
+ * `modRevision`. They are numbered from `sub` in key order.
+ */
+export interface RangeTombstone {
+  readonly firstKey: BinaryKey;
+  readonly lastKey: BinaryKey;
+  /** Unless this is `noLease`, only the keys attached to this lease are deleted. */
+  readonly lease: LeaseId;
+  readonly modRevision: Revision;
+  readonly sub: number;
+  /** The number of deleted keys, and their total length. */
+  readonly count: number;
+  readonly keyBytes: number;
+}
+
+/**
  * A batch of changes that is written atomically. The caller must not modify the arrays or their bytes until
  * `write` settles.
  */
 export interface SealedMemtable {
   /** In order of (modRevision, sub), each newer than everything written before. */
   readonly versions: readonly Version[];
+  /** In the same order. The backend stores a tombstone for each of their keys, in sequence with `versions`. */
+  readonly rangeTombstones?: readonly RangeTombstone[];
   readonly meta: readonly MetaChange[];
   readonly appliedIndex: RaftIndex;
   readonly appliedTerm: Term;

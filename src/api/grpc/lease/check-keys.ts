@@ -61,9 +61,5 @@ export function* checkLeasesReadable(
 
 /** Renewing a lease extends the life of its keys, so it requires write permission on them. */
 export function* checkWritable({ auth, store }: RpcServer, caller: Caller, lease: LeaseId): Steps<void> {
-  const keys = yield* store.keysOfLease(lease);
-  for (let i = 0; i < keys.length; i++) {
-    checkWrite(auth.state, caller, keys[i]!);
-    if (i % keysPerStep === keysPerStep - 1) yield;
-  }
+  yield* store.visitKeysOfLease(lease, (key) => checkWrite(auth.state, caller, key));
 }

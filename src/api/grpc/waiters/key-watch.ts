@@ -60,7 +60,7 @@ export class KeyWatch implements WatchSink {
   // `WatchSink` implementation, called by the hub.
 
   events(_watcher: unknown, { events }: EventBatch, revision: Revision): boolean {
-    this.#pending.push({ events, revision });
+    this.#pending.push({ events: [...events], revision });
     this.#wake();
     return false;
   }

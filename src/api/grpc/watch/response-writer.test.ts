@@ -5,8 +5,9 @@ import { type WatchResponse, WatchResponseSchema } from "../../../codec/gen/etcd
 import { headerPrefix } from "../../../codec/header.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { finish } from "../../../lib/steps.ts";
+import { eventBatchOf } from "../../../state/mvcc/testing/recording-sink.ts";
 import type { StoreEvent } from "../../../state/mvcc/types.ts";
-import { EventBatch } from "../../../state/mvcc/watch/event-batch.ts";
+import type { EventBatch } from "../../../state/mvcc/watch/event-batch.ts";
 import type { WatcherInfo } from "../../../state/mvcc/watch/types.ts";
 import { ServerSendBudget } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
@@ -48,7 +49,7 @@ function callAccepting(capacity: number) {
 
 /** Builds a batch of events whose values have the given sizes. */
 function batchOf(valueBytes: readonly number[], revisionOf = (_index: number) => 9): EventBatch {
-  const batch = new EventBatch(
+  const batch = eventBatchOf(
     valueBytes.map((length, i) => {
       const head = { createRevision: 0, modRevision: 0, version: 0, lease: 0n };
       const kv = { ...head, key: Uint8Array.of(i), value: new Uint8Array(length) };

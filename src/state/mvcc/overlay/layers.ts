@@ -7,13 +7,22 @@
  */
 
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
-import type { LeaseId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import type { Backend, BinaryKey, KeyMetadata, Version } from "../../../storage/backend/backend.ts";
+import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
+import type {
+  Backend,
+  BinaryKey,
+  KeyMetadata,
+  RangeTombstone,
+  Version,
+} from "../../../storage/backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../../storage/backend/errors.ts";
+import { spanOfTombstone, tombstoneOf } from "../../../storage/backend/range-tombstone.ts";
+import { HiddenSpans } from "./hidden-spans.ts";
 import { HotCache, hotCacheBytesDefault } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
-import { detached, Memtable, tombstone } from "./memtable.ts";
+import { detached, Memtable, tombstone, versionOverheadBytes } from "./memtable.ts";
 import { PastCounts } from "./past-counts.ts";
+import type { OpenRangeTombstone } from "./range-tombstones.ts";
 import { ReplacedVersions } from "./replaced-versions.ts";
 import { RowCache } from "./row-cache.ts";
 
@@ -40,6 +49,8 @@ export interface CacheLimits {
   readonly rowCacheBytes?: number;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countSegmentsMax?: number;
+  /** Size of the tombstones in a memtable from which deletions of many keys use range tombstones. Default: 1 MiB. */
+  readonly tombstoneBytesMax?: number;
 }
 
 export class Layers {
@@ -50,6 +61,9 @@ export class Layers {
   /** Key counts of the latest state, including the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
+  readonly tombstoneBytesMax: number;
+  /** Replaced whenever `baseRevision` changes. */
+  hidden = new HiddenSpans();
   active: Memtable;
   sealed: Memtable | undefined = undefined;
   /** The latest committed revision, which is the one that reads see. */
@@ -87,6 +101,7 @@ export class Layers {
     this.replaced = new ReplacedVersions((limits.cacheBytes ?? hotCacheBytesDefault) / 2);
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
+    this.tombstoneBytesMax = limits.tombstoneBytesMax ?? 1024 * 1024;
     this.revision = position.revision;
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);
     this.appliedIndex = position.appliedIndex;
@@ -111,22 +126,21 @@ export class Layers {
   /** Returns the latest committed version of a key, which may be a tombstone. */
   latest(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
-    if (chain !== undefined) {
-      const version = chain.at(this.revision);
-      if (version !== undefined) return version;
-    }
-    return this.#latestBelowActive(key, chain === undefined);
+    const version = chain?.at(this.revision) ?? this.#latestBelowActive(key, chain === undefined);
+    return this.#unlessDeleted(version, this.revision);
   }
 
   /** Like `latest`, but includes the changes of the transaction in progress. */
   latestWritten(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
-    return chain?.latest ?? this.#latestBelowActive(key, chain === undefined);
+    const version = chain?.latest ?? this.#latestBelowActive(key, chain === undefined);
+    return this.#unlessDeleted(version, this.writeRevision);
   }
 
   /** Like `latestWritten`, but does not read the value. */
   metadataWritten(key: BinaryKey): KeyMetadata | undefined {
-    return this.active.chains.get(key)?.latest ?? this.#metadataBelowActive(key);
+    const metadata = this.active.chains.get(key)?.latest ?? this.#metadataBelowActive(key);
+    return this.#unlessDeleted(metadata, this.writeRevision);
   }
 
   /** Whether `latest` would read a value from the backend that neither the cache nor a watcher would use. */
@@ -140,7 +154,13 @@ export class Layers {
     const metadata = this.#metadataBelowActive(key);
     this.cache.countMiss();
     this.#lastMetadata = { key, metadata };
-    return metadata;
+    return this.#unlessDeleted(metadata, this.revision);
+  }
+
+  /** Applies the range tombstones up to `revision`, which neither the chains nor the caches of versions reflect. */
+  #unlessDeleted<T extends KeyMetadata>(version: T | undefined, revision: Revision): T | undefined {
+    if (version === undefined || this.active.rangeTombstones?.deletes(version, revision)) return undefined;
+    return this.sealed?.rangeTombstones?.deletes(version, revision) ? undefined : version;
   }
 
   #latestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
@@ -177,14 +197,16 @@ export class Layers {
   put(key: BinaryKey, keyBytes: Uint8Array, value: Uint8Array, lease: LeaseId): void {
     const { active } = this;
     let chain = active.chains.get(key);
-    const metadata = chain?.latest ?? this.#metadataBelowActive(key);
+    const stored = chain?.latest ?? this.#metadataBelowActive(key);
+    const metadata = this.#unlessDeleted(stored, this.writeRevision);
     const isLive = metadata !== undefined && metadata.version !== 0;
     if (!isLive) {
       this.#pendingKeys++;
       this.liveCounts.add(key, 1);
     }
     if (chain === undefined) {
-      chain = active.addChain(key, keyBytes, isLive);
+      const below = this.#unlessDeleted(stored, active.baseRevision);
+      chain = active.addChain(key, keyBytes, below !== undefined && below.version !== 0);
       this.#removeFromCache(key);
     }
     const revision = (this.revision + 1) as Revision;
@@ -211,6 +233,40 @@ export class Layers {
     this.rows.recordChange(active.append(chain, revision, this.pending++, tombstone));
     const below = this.sealed?.chains.get(key);
     if (below !== undefined) below.liveUntil = Math.min(below.liveUntil, revision);
+    this.hidden.extend(key, revision);
+  }
+
+  /** Adds a range tombstone to the transaction in progress. The caller must extend it to `firstKey` at once. */
+  openRangeTombstone(firstKey: BinaryKey, lease: LeaseId): OpenRangeTombstone {
+    const modRevision = (this.revision + 1) as Revision;
+    const range = {
+      firstKey,
+      lastKey: firstKey,
+      lease,
+      modRevision,
+      sub: this.pending,
+      count: 0,
+      keyBytes: 0,
+    };
+    this.active.addRangeTombstone(range);
+    return range;
+  }
+
+  /** Like `remove`, but retains nothing. `key` must be the next live key that the latest range tombstone matches. */
+  extendRangeTombstone(range: OpenRangeTombstone, key: BinaryKey): void {
+    range.lastKey = key;
+    range.count++;
+    range.keyBytes += key.length;
+    this.active.bytes += key.length + versionOverheadBytes;
+
+    this.#pendingKeys--;
+    this.liveCounts.add(key, -1);
+    this.rows.recordChange(tombstoneOf(key, range.modRevision, this.pending++));
+  }
+
+  /** Lets scans seek past a range tombstone, unless it deletes only the keys of a lease. */
+  hide(range: RangeTombstone): void {
+    if (range.lease === noLease) this.hidden.add(spanOfTombstone(range), range.modRevision);
   }
 
   /**
@@ -218,7 +274,8 @@ export class Layers {
    */
   #removeFromCache(key: BinaryKey): void {
     if (this.#lastMetadata?.key === key) this.#lastMetadata = undefined;
-    const replaced = this.replaced.isWanted ? this.cache.get(key)?.version : undefined;
+    const cached = this.replaced.isWanted ? this.cache.get(key)?.version : undefined;
+    const replaced = this.#unlessDeleted(cached, this.revision);
     if (replaced !== undefined) this.replaced.add(replaced, this.revision);
     if (this.cache.delete(key) || this.sealed?.hotKeys.has(key)) this.active.hotKeys.add(key);
   }
@@ -248,13 +305,17 @@ export class Layers {
   }
 
   #rollBack(): void {
-    for (; this.pending > 0; this.pending--) {
-      const { key, version } = this.active.removeLast();
-      if (version <= 1) this.liveCounts.add(key, version === 0 ? 1 : -1);
+    const { active, revision } = this;
+    active.removeRangeTombstonesAfter(revision);
+    for (let left = active.versions.length - active.firstAfter(revision); left > 0; left--) {
+      const { key } = active.removeLast();
       const below = this.sealed?.chains.get(key);
       if (below !== undefined) this.sealed!.updateLiveUntil(below);
     }
     this.rows.clear();
+    this.liveCounts.clear();
+    this.hidden = new HiddenSpans();
+    this.pending = 0;
     this.#pendingKeys = 0;
     this.writing = false;
   }
@@ -281,9 +342,18 @@ export class Layers {
     if (this.backend.position.revision < this.active.baseRevision) {
       throw new Error("mvcc: the sealed memtable has not been written to the backend");
     }
-    const { hotKeys, chains, lastKey } = this.sealed;
+    const { hotKeys, chains, lastKey, rangeTombstones } = this.sealed;
     if (this.#lastKey !== undefined && lastKey > this.#lastKey) this.#lastKey = lastKey;
     this.sealed = undefined;
+    this.hidden = new HiddenSpans();
+    for (const range of this.active.rangeTombstones?.all ?? []) this.hide(range);
+
+    if (rangeTombstones !== undefined) {
+      // Nothing hides the cached versions of their keys any more.
+      this.cache.clear();
+      this.#lastMetadata = undefined;
+      return;
+    }
     for (const key of hotKeys) {
       if (!this.active.chains.has(key)) this.cache.set(key, detached(chains.get(key)!.latest!));
     }

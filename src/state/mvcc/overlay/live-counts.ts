@@ -38,7 +38,7 @@ export class LiveCounts {
 
   constructor(segmentsMax = segmentsMaxDefault) {
     this.#segmentsMax = segmentsMax;
-    this.#reset();
+    this.clear();
   }
 
   /** The number of segments. */
@@ -115,7 +115,7 @@ export class LiveCounts {
     if (!isToEnd) this.#insert(to!, rest);
     // A negative remainder means that two counts of the same keys disagree, which only corrupt backend pages
     // can cause.
-    if (rest < 0 || this.#keyBytes > keyBytesMax) this.#reset();
+    if (rest < 0 || this.#keyBytes > keyBytesMax) this.clear();
     else if (this.#size > this.#segmentsMax) this.#merge();
   }
 
@@ -159,7 +159,7 @@ export class LiveCounts {
     }
   }
 
-  #reset(): void {
+  clear(): void {
     this.#blocks = [{ firstKeys: [""], live: [Number.NaN], total: Number.NaN }];
     this.#size = 1;
     this.#keyBytes = 0;

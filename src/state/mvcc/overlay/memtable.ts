@@ -10,8 +10,15 @@ import { binarySearch } from "../../../lib/binary-search.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
 import { noLease } from "../../../lib/ids.ts";
-import type { BinaryKey, MetaChange, SealedMemtable, Version } from "../../../storage/backend/backend.ts";
+import type {
+  BinaryKey,
+  MetaChange,
+  RangeTombstone,
+  SealedMemtable,
+  Version,
+} from "../../../storage/backend/backend.ts";
 import { ChainIndex, stillLive } from "./chain-index.ts";
+import { RangeTombstones } from "./range-tombstones.ts";
 
 /** Memory used by an overlay version in addition to its key and value: objects, links and index. */
 export const versionOverheadBytes = 200;
@@ -148,8 +155,12 @@ export class Memtable {
   readonly hotKeys = new Set<BinaryKey>();
   /** The greatest key in `chains`, or "" if there is none. */
   lastKey: BinaryKey = "";
+  /** Undefined if there are none. Their keys are in neither `chains` nor `versions`. */
+  rangeTombstones: RangeTombstones | undefined = undefined;
+  /** A range tombstone counts like the tombstones that it stands for, because it takes as long to write and as much disk space. */
   bytes = 0;
-  #hasTombstones = false;
+  /** The size of the tombstones that were appended to `versions`. */
+  tombstoneBytes = 0;
   /** The buffers that large values share. For each, the bytes that count toward `bytes` but belong to no value. */
   readonly #sharedBuffers = new Map<ArrayBufferLike, number>();
   /** The size of the large values since a buffer was last added to `#sharedBuffers`, except those in such a buffer. */
@@ -169,7 +180,7 @@ export class Memtable {
 
   /** Returns the chain of `key`, unless no key was deleted in this memtable. That saves hashing the key. */
   chainIfDeleted(key: BinaryKey): KeyChain | undefined {
-    return this.#hasTombstones ? this.chains.get(key) : undefined;
+    return this.tombstoneBytes > 0 ? this.chains.get(key) : undefined;
   }
 
   /** Derives the `liveUntil` of a chain from its latest version. */
@@ -183,7 +194,7 @@ export class Memtable {
     const version = new OverlayVersion(chain, revision, sub, content, this.#retain(content.value));
     chain.latest = version;
     this.updateLiveUntil(chain);
-    this.#hasTombstones ||= content.version === 0;
+    if (content.version === 0) this.tombstoneBytes += chain.key.length + versionOverheadBytes;
     this.versions.push(version);
     this.bytes += chain.key.length + content.value.length + versionOverheadBytes;
     if (content.lease !== noLease) this.#recordLease(content.lease, chain.key);
@@ -220,6 +231,20 @@ export class Memtable {
     return version;
   }
 
+  addRangeTombstone(range: RangeTombstone): void {
+    this.rangeTombstones ??= new RangeTombstones();
+    this.rangeTombstones.add(range);
+  }
+
+  removeRangeTombstonesAfter(revision: Revision): void {
+    const ranges = this.rangeTombstones?.all ?? [];
+    this.rangeTombstones = undefined;
+    for (const range of ranges) {
+      if (range.modRevision <= revision) this.addRangeTombstone(range);
+      else this.bytes -= range.keyBytes + range.count * versionOverheadBytes;
+    }
+  }
+
   setMeta(change: MetaChange): void {
     let bucket = this.meta.get(change.bucket);
     if (bucket === undefined) {
@@ -249,7 +274,7 @@ export class Memtable {
     for (const [bucket, rows] of this.meta) {
       for (const [key, value] of rows) meta.push({ bucket, key, value });
     }
-    return { versions: this.versions, meta, ...at };
+    return { versions: this.versions, rangeTombstones: this.rangeTombstones?.all ?? [], meta, ...at };
   }
 
   #recordLease(lease: LeaseId, key: BinaryKey): void {

@@ -10,7 +10,12 @@ function readAll(store: ReturnType<typeof storeFixture>["store"], after: number,
   let at = after as Revision;
   while (at < store.revision) {
     const slice = finish(store.changes(at, rows, bytes));
-    slices.push(`${slice.versions.map((v) => `${v.modRevision}.${v.sub}`).join(" ")} -> ${slice.upTo}`);
+    slices.push(
+      `${[slice.versions, ...(slice.rest ?? [])]
+        .flat()
+        .map((v) => `${v.modRevision}.${v.sub}`)
+        .join(" ")} -> ${slice.upTo}`,
+    );
     at = slice.upTo;
   }
   return slices;

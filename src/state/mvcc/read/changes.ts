@@ -5,17 +5,20 @@
 
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { Version } from "../../../storage/backend/backend.ts";
+import type { HistoryPosition, Version } from "../../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { Memtable } from "../overlay/memtable.ts";
-import type { ChangeSlice } from "../types.ts";
+import type { ChangeSlice, VersionPages } from "../types.ts";
+import { memtableHistory } from "./memtable-history.ts";
 
 export interface ChangeLimits {
   readonly rows: number;
   readonly bytes: number;
 }
 
+/** A revision that does not end within this many reads of the backend becomes a slice of its own. */
+const pagesMax = 4;
 /** Sorts after every change of a revision. */
 const lastSub = Number.MAX_SAFE_INTEGER;
 
@@ -31,14 +34,34 @@ export function* changesAfter(layers: Layers, after: Revision, limits: ChangeLim
   }
   const { sealed, active, revision } = layers;
   if (sealed !== undefined && after < active.baseRevision) {
-    const slice = fromMemtable(sealed, after, active.baseRevision, limits);
-    if (slice.versions.length > 0) return slice;
+    const slice = fromMemtable(layers, sealed, after, active.baseRevision, limits);
+    if (slice.versions.length > 0 || slice.rest) return slice;
     after = slice.upTo;
   }
-  return fromMemtable(active, after, revision, limits);
+  return fromMemtable(layers, active, after, revision, limits);
 }
 
 function fromMemtable(
+  layers: Layers,
+  memtable: Memtable,
+  after: Revision,
+  last: Revision,
+  limits: ChangeLimits,
+): ChangeSlice {
+  const range = memtable.rangeTombstones?.all.find(({ modRevision }) => modRevision > after);
+  if (range === undefined || range.modRevision > last) return fromVersions(memtable, after, last, limits);
+
+  const upTo = range.modRevision;
+  const earlier = fromVersions(memtable, after, (upTo - 1) as Revision, limits);
+  if (earlier.versions.length > 0) return earlier;
+  return {
+    versions: [],
+    upTo,
+    rest: memtableHistory({ layers, backend: layers.backend }, memtable, after, upTo),
+  };
+}
+
+function fromVersions(
   memtable: Memtable,
   after: Revision,
   last: Revision,
@@ -95,6 +118,24 @@ function* readBackend(
     const { modRevision, sub } = page[page.length - 1]!;
     position = { revision: modRevision, sub };
     upTo = modRevision;
+    if (pages === pagesMax) break;
     if (pages > 1) yield;
+  }
+
+  const earlier = versions.filter(({ modRevision }) => modRevision < upTo);
+  if (earlier.length > 0) return { versions: earlier, upTo: (upTo - 1) as Revision };
+  return { versions, upTo, rest: restOfRevision(layers, position, limits) };
+}
+
+function* restOfRevision(
+  { backend }: Layers,
+  { revision, sub }: HistoryPosition,
+  limits: ChangeLimits,
+): VersionPages {
+  for (;;) {
+    const page = backend.history({ revision, sub }, limits.rows, limits.bytes, true, revision);
+    if (page.length === 0) return;
+    sub = page.at(-1)!.sub;
+    yield page;
   }
 }

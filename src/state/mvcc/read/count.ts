@@ -1,9 +1,10 @@
 /** Counts the live keys of a span at a view's revision. */
 
 import type { Steps } from "../../../lib/steps.ts";
-import type { BinaryKey, KeySpan } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, KeySpan, RangeTombstone } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { Memtable } from "../overlay/memtable.ts";
+import { keysPerStep, MergedScan } from "./merged-scan.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
 /** Backend rows counted per step. */
@@ -45,6 +46,8 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
  */
 function netKeysAddedSince({ revision, layers }: ReadView, { from, to }: KeySpan): number | undefined {
   if (revision < layers.baseRevision) return undefined;
+  if (rangeTombstonesIn(layers, { from, to }).some((range) => range.modRevision > revision)) return undefined;
+
   const { active, sealed } = layers;
   let sum = 0;
   let scanned = 0;
@@ -102,12 +105,44 @@ interface PartialCount {
   readonly end: BinaryKey | undefined;
 }
 
+function rangeTombstonesIn({ active, sealed }: Layers, { from, to }: KeySpan): RangeTombstone[] {
+  const ranges = (sealed?.rangeTombstones?.all ?? []).concat(active.rangeTombstones?.all ?? []);
+  return ranges.filter(({ firstKey, lastKey }) => lastKey >= from && (to === undefined || firstKey < to));
+}
+
+/** Counts the start of a span. The view must have been created in this step. */
+function countPart(view: ReadView, span: KeySpan, rowsMax: number): PartialCount {
+  let { to } = span;
+  for (const { firstKey, modRevision } of rangeTombstonesIn(view.layers, span)) {
+    if (modRevision > view.revision) break;
+    // No chain records the keys that a range tombstone has deleted.
+    if (firstKey <= span.from) return countByScan(view, span);
+    if (to === undefined || firstKey < to) to = firstKey;
+  }
+  return countByChains(view, { from: span.from, to }, rowsMax);
+}
+
+function countByScan(view: ReadView, span: KeySpan): PartialCount {
+  let { to } = span;
+  let scan = new MergedScan(view, span, { keysOnly: true });
+  scan.fill([], keysPerStep);
+
+  const hasProgress = () => scan.done || scan.lastKey !== undefined;
+  if (!hasProgress()) {
+    // The backend has only skipped rows, and any number of such rows may follow.
+    to = view.backend.count(span, view.backendRevision, rowsPerStep).next ?? to;
+    scan = new MergedScan(view, { from: span.from, to }, { keysOnly: true });
+    while (!hasProgress()) scan.fill([], keysPerStep);
+  }
+  return { live: scan.liveKeys, end: scan.done ? to : `${scan.lastKey}\0` };
+}
+
 /**
  * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
  * whether its key was live before the memtable, so no key needs a backend lookup. The adjustment applies to
  * the backend at `baseRevision`, so the view must have been created in this step.
  */
-function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
+function countByChains(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
   const inOverlay = correction(view, { from, to });
   const { end } = inOverlay;
   const { count, next } = view.backend.count({ from, to: end }, view.backendRevision, rowsMax);

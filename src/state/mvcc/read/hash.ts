@@ -25,8 +25,9 @@ import type {
   Version,
 } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
-import type { RevisionHash } from "../types.ts";
+import type { RevisionHash, VersionPages } from "../types.ts";
 import type { HashSpans, SpanSource } from "./hash-spans.ts";
+import { memtableHistory } from "./memtable-history.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { readMeta } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
@@ -147,17 +148,9 @@ class Hasher {
       if (last === undefined || last.modRevision > view.baseRevision) break;
       position = { revision: last.modRevision, sub: last.sub };
     }
-    for (const memtable of [view.sealed, view.active]) {
-      let added = 0;
-      let bytes = 0;
-      for (const version of memtable?.versions ?? []) {
-        if (version.modRevision > view.revision) break;
-        this.#add(version);
-        bytes += version.value.length;
-        if (++added % rowsPerStep !== 0 && bytes < bytesPerStep) continue;
-        bytes = 0;
-        yield;
-      }
+    for (const page of overlayHistory(view)) {
+      for (const version of page) this.#add(version);
+      yield;
     }
     return this.#sum();
   }
@@ -209,6 +202,9 @@ class Hasher {
    */
   #endsWithTombstone(): boolean {
     const { backend, revision, sealed, active } = this.#view;
+    const ranges = [sealed, active].flatMap((memtable) => memtable?.rangeTombstones?.all ?? []);
+    if (ranges.some(({ modRevision }) => modRevision === revision)) return true;
+
     const position = { revision: (revision - 1) as Revision, sub: Number.MAX_SAFE_INTEGER };
     // The first row is enough: a key that the revision wrote and did not delete would be live.
     const rows: readonly (Version | undefined)[] = [
@@ -242,12 +238,10 @@ class Hasher {
       if (changed.size > changedKeysMax) break;
       yield;
     }
-    for (const memtable of [view.sealed, view.active]) {
-      for (const { key, modRevision } of memtable?.versions ?? []) {
-        if (changed.size > changedKeysMax || modRevision > view.revision) break;
-        if (modRevision > after) changed.add(key);
-        if (changed.size % rowsPerStep === 0) yield;
-      }
+    for (const page of overlayHistory(view)) {
+      if (changed.size > changedKeysMax) break;
+      for (const { key } of page) changed.add(key);
+      yield;
     }
     if (changed.size > changedKeysMax) this.#changed = undefined;
   }
@@ -290,7 +284,15 @@ class Hasher {
   }
 }
 
+function* overlayHistory(view: ReadView): VersionPages {
+  for (const memtable of [view.sealed, view.active]) {
+    if (memtable !== undefined) yield* memtableHistory(view, memtable, view.baseRevision, view.revision);
+  }
+}
+
 function isLatest(view: ReadView, version: Version): boolean {
+  if (view.isRangeDeleted(version)) return false;
+
   let latest: Pick<Version, "modRevision" | "sub"> | undefined = view.overlayVersionAt(version.key);
   if (latest === undefined) {
     latest = view.backend.latestMetadata(version.key);

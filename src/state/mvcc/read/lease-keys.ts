@@ -12,8 +12,11 @@ import type { ReadView } from "./read-view.ts";
 
 const keysPerStep = 256;
 
-/** Returns the keys attached to `lease` in `view`, in key order. */
-export function* leaseKeys(view: ReadView, lease: LeaseId): Steps<BinaryKey[]> {
+/** Yields keys (at least one), or undefined for a pause. */
+export type KeyPages = Generator<BinaryKey[] | undefined, void, undefined>;
+
+/** Yields the keys attached to `lease` in `view`, in key order. */
+export function* leaseKeys(view: ReadView, lease: LeaseId): KeyPages {
   const fromOverlay: BinaryKey[] = [];
   if (view.touchesOverlay) {
     const seen = new Set<BinaryKey>();
@@ -21,7 +24,7 @@ export function* leaseKeys(view: ReadView, lease: LeaseId): Steps<BinaryKey[]> {
     if (view.sealed !== undefined) yield* attachedIn(view, view.sealed, lease, seen, fromOverlay);
   }
   const sorted = yield* sortInSteps(fromOverlay);
-  return yield* mergeWithBackend(view, lease, sorted);
+  yield* mergeWithBackend(view, lease, sorted);
 }
 
 function* attachedIn(
@@ -36,30 +39,34 @@ function* attachedIn(
     if (++scanned % keysPerStep === 0) yield;
     if (seen.has(key)) continue;
     seen.add(key);
-    if (view.overlayVersionAt(key)?.lease === lease) into.push(key);
+    const version = view.overlayVersionAt(key);
+    if (version?.lease === lease && !view.isRangeDeleted(version)) into.push(key);
   }
 }
 
-function* mergeWithBackend(
-  view: ReadView,
-  lease: LeaseId,
-  overlay: readonly BinaryKey[],
-): Steps<BinaryKey[]> {
-  const merged: BinaryKey[] = [];
+function* mergeWithBackend(view: ReadView, lease: LeaseId, overlay: readonly BinaryKey[]): KeyPages {
+  // Keys that are in the overlay were handled by `attachedIn`. All others are older than every range tombstone.
+  const isUnchanged = (key: BinaryKey) =>
+    view.overlayVersionAt(key) === undefined &&
+    !view.isRangeDeleted({ key, lease, modRevision: view.baseRevision, sub: 0 });
   let next = 0;
-  let after: BinaryKey | undefined;
-  for (;;) {
+  for (let after: BinaryKey | undefined; ; yield) {
     // The index has no history, so compaction does not affect it and the view needs no pin.
     const page = view.layers.backend.keysOfLease(lease, after, keysPerStep);
+    const isLast = page.length < keysPerStep;
+    after = page.at(-1);
+
+    const merged: BinaryKey[] = [];
     for (const key of page) {
       while (next < overlay.length && overlay[next]! < key) merged.push(overlay[next++]!);
-      // Keys that are in the overlay were handled by `attachedIn`.
-      if (view.overlayVersionAt(key) === undefined) merged.push(key);
+      if (isUnchanged(key)) merged.push(key);
     }
-    if (page.length < keysPerStep) break;
-    after = page[page.length - 1];
-    yield;
+    while (isLast && next < overlay.length) merged.push(overlay[next++]!);
+
+    for (let at = 0; at < merged.length; at += keysPerStep) {
+      if (at > 0) yield;
+      yield merged.slice(at, at + keysPerStep);
+    }
+    if (isLast) return;
   }
-  while (next < overlay.length) merged.push(overlay[next++]!);
-  return merged;
 }

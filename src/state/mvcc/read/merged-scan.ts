@@ -2,11 +2,11 @@
  * Scans the live rows of a span in key order, merging overlay and backend. Writes between two calls do not
  * affect the scan.
  *
- * The backend does not return deleted keys, and the memtables' indexes skip them. Only the backend rows that the
- * overlay has deleted are read and discarded.
+ * The backend does not return deleted keys, and the memtables' indexes skip them. Backend rows that the overlay has
+ * deleted are read and discarded once, and later scans seek past them (`HiddenSpans`).
  */
 import { Arena } from "../../../lib/arena.ts";
-import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, KeySpan, ScanPart, Version } from "../../../storage/backend/backend.ts";
 import { ChainCursor } from "../overlay/chain-index.ts";
 import type { KeyChain } from "../overlay/memtable.ts";
 import type { ReadView } from "./read-view.ts";
@@ -42,6 +42,8 @@ export class MergedScan {
   done = false;
   /** The number of rows so far, including those that the filter rejected. */
   liveKeys = 0;
+  /** The last key that was examined, live or not. */
+  lastKey: BinaryKey | undefined = undefined;
   readonly #options: MergedScanOptions;
   readonly #view: ReadView;
   readonly #descending: boolean;
@@ -94,9 +96,10 @@ export class MergedScan {
         this.done = true;
         break;
       }
+      this.lastKey = key;
       if (row?.key === key) this.#nextRow++;
       else row = undefined;
-      const version = touchesOverlay ? (this.#takeOverlay(key) ?? row) : row;
+      const version = touchesOverlay ? this.#takeOverlay(key, row) : row;
       if (version === undefined || version.version === 0) continue;
       this.liveKeys++;
       if (this.#options.filter?.(version) === false) continue;
@@ -106,18 +109,22 @@ export class MergedScan {
     return bytes;
   }
 
-  /** Advances the memtables' cursors past `key`, and returns its visible version in the overlay, if any. */
-  #takeOverlay(key: BinaryKey): Version | undefined {
+  /** Advances the memtables' cursors past `key`, and returns its live version, if any. */
+  #takeOverlay(key: BinaryKey, row: Version | undefined): Version | undefined {
     const view = this.#view;
     const inActive = this.#active?.take(key);
     const inSealed = this.#sealed?.take(key);
     // The cursors omit deleted keys, but their tombstones still hide the layers below.
     const version =
-      (inActive ?? view.active.chainIfDeleted(key))?.at(view.revision) ??
-      (inSealed ?? view.sealed?.chainIfDeleted(key))?.at(view.revision);
+      view.versionIn(inActive ?? view.active.chainIfDeleted(key)) ??
+      view.versionIn(inSealed ?? view.sealed?.chainIfDeleted(key)) ??
+      row;
+    if (version === undefined) return undefined;
+    if (version.version !== 0 && !view.isRangeDeleted(version)) return version;
+
     // More rows are needed than the caller expects, and a deleted row is usually one of many.
-    if (version?.version === 0) this.#readRows = Math.min(this.#readRows + 4, keysPerStep);
-    return version;
+    this.#readRows = Math.min(this.#readRows + 4, keysPerStep);
+    return undefined;
   }
 
   /** Returns the first, in scan order, of the three layers' next keys. */
@@ -149,7 +156,13 @@ export class MergedScan {
   #readBackend(rest: KeySpan, arena: Arena | undefined): void {
     const view = this.#view;
     if (view.touchesOverlay && this.#active === undefined) this.#openCursors(rest);
-    const part = view.backend.scanPart(rest, {
+    const span = view.hidden.skip(rest, view.completeRevision, this.#descending);
+    if (span === undefined) {
+      this.#rest = undefined;
+      return;
+    }
+
+    const part = view.backend.scanPart(span, {
       atRevision: view.backendRevision,
       limit: this.#readRows,
       bytes: this.#readBytes,
@@ -162,10 +175,29 @@ export class MergedScan {
     this.#rows = part.rows;
     this.#nextRow = 0;
     this.#rest = part.rest;
+    if (view.touchesOverlay) this.#recordHidden(span, part, span !== rest);
+  }
+
+  /** Records the start of `span`, up to its first row that the overlay has not deleted. */
+  #recordHidden(span: KeySpan, { rows, rest }: ScanPart, followsHidden: boolean): void {
+    const view = this.#view;
+    const firstLive = rows.find((row) => !this.#isDeleted(row));
+    if (firstLive === rows[0] && !followsHidden) return;
+
+    let { from, to } = span;
+    if (this.#descending) from = firstLive ? `${firstLive.key}\0` : (rest?.to ?? from);
+    else to = firstLive?.key ?? rest?.from ?? to;
+    view.hidden.add({ from, to }, view.revision);
+  }
+
+  #isDeleted(row: Version): boolean {
+    const view = this.#view;
+    const chain = view.active.chainIfDeleted(row.key) ?? view.sealed?.chainIfDeleted(row.key);
+    return view.versionIn(chain)?.version === 0 || view.isRangeDeleted(row);
   }
 
   #openCursors(span: KeySpan): void {
-    const { active, sealed, revision } = this.#view;
+    const { active, sealed, completeRevision: revision } = this.#view;
     this.#active = new ChainCursor(active.ordered, span, revision, this.#descending);
     this.#sealed = sealed && new ChainCursor(sealed.ordered, span, revision, this.#descending);
   }

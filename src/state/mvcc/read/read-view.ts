@@ -6,10 +6,18 @@
 
 import { errors } from "../../../codec/errors/table.ts";
 import type { Revision } from "../../../lib/ids.ts";
-import type { BinaryKey, KeyMetadata, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import type {
+  BinaryKey,
+  KeyMetadata,
+  KeySpan,
+  RangeTombstone,
+  Version,
+} from "../../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import type { HiddenSpans } from "../overlay/hidden-spans.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
-import type { Memtable } from "../overlay/memtable.ts";
+import type { KeyChain, Memtable } from "../overlay/memtable.ts";
+import type { Deletable } from "../overlay/range-tombstones.ts";
 
 /** Held by one read from its first step to its last. */
 export interface ReadPin {
@@ -31,15 +39,34 @@ export class ReadView {
   readonly sealed: Memtable | undefined;
   /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
+  readonly hidden: HiddenSpans;
   readonly #pin: ReadPin | undefined;
+  /** If set, the changes of `revision` from this one on are not visible. */
+  #endSub: number | undefined = undefined;
 
   constructor(layers: Layers, revision: Revision, pin?: ReadPin) {
     this.layers = layers;
     this.revision = revision;
     this.active = layers.active;
     this.sealed = layers.sealed;
+    this.hidden = layers.hidden;
     this.baseRevision = this.backendRevision;
     this.#pin = pin;
+  }
+
+  /**
+   * Returns the state just before a range tombstone, for `MergedScan` and `leaseKeys` only. It is valid until the backend
+   * has the tombstone, and needs no pin, because no compaction removes the state directly below the overlay.
+   */
+  static before(layers: Layers, { modRevision, sub }: RangeTombstone): ReadView {
+    const view = new ReadView(layers, modRevision);
+    view.#endSub = sub;
+    return view;
+  }
+
+  /** The latest revision of which every change is visible. */
+  get completeRevision(): Revision {
+    return (this.#endSub === undefined ? this.revision : this.revision - 1) as Revision;
   }
 
   /** Returns a view of the current memtables, with the same pin. `revision` must not exceed this view's. */
@@ -54,6 +81,8 @@ export class ReadView {
    */
   get backend(): ReadableBackend {
     const { revision, layers } = this;
+    if (this.#endSub !== undefined) return layers.backend;
+
     const isPinned = this.#pin !== undefined && this.#pin.revision <= revision;
     if (revision < layers.compactRevision && !isPinned) throw errors.compacted();
     return layers.backend;
@@ -85,11 +114,9 @@ export class ReadView {
     // Reads at the current revision, or at that of the transaction in progress, can use the hot cache.
     if (this.layers.revision === this.revision) return this.layers.latest(key);
     if (this.layers.writeRevision === this.revision) return this.layers.latestWritten(key);
-    if (this.touchesOverlay) {
-      const version = this.overlayVersionAt(key);
-      if (version !== undefined) return version;
-    }
-    return this.backend.versionAt(key, this.backendRevision, link);
+    const inOverlay = this.touchesOverlay ? this.overlayVersionAt(key) : undefined;
+    const version = inOverlay ?? this.backend.versionAt(key, this.backendRevision, link);
+    return version === undefined || this.isRangeDeleted(version) ? undefined : version;
   }
 
   /**
@@ -104,6 +131,7 @@ export class ReadView {
       if (!(error instanceof BackendCorruptError)) throw error;
       const metadata = this.backend.latestMetadata(key);
       if (metadata === undefined || metadata.modRevision > this.backendRevision) throw error;
+      if (this.isRangeDeleted(metadata)) return undefined;
       return { ...metadata, key, value: new Uint8Array(0) };
     }
   }
@@ -116,8 +144,25 @@ export class ReadView {
       : this.keyAt(key);
   }
 
+  /** Ignores range tombstones. */
   overlayVersionAt(key: BinaryKey): Version | undefined {
-    return this.active.chains.get(key)?.at(this.revision) ?? this.sealed?.chains.get(key)?.at(this.revision);
+    return this.versionIn(this.active.chains.get(key)) ?? this.versionIn(this.sealed?.chains.get(key));
+  }
+
+  /** Returns the latest visible version of a chain. Ignores range tombstones. */
+  versionIn(chain: KeyChain | undefined): Version | undefined {
+    let version = chain?.at(this.revision);
+    if (this.#endSub === undefined) return version;
+
+    while (version?.modRevision === this.revision && version.sub >= this.#endSub) version = version.older;
+    return version;
+  }
+
+  /** Whether a visible range tombstone deletes a version that is otherwise the latest of its key. */
+  isRangeDeleted(version: Deletable): boolean {
+    const { active, sealed, revision } = this;
+    if (active.rangeTombstones?.deletes(version, revision, this.#endSub)) return true;
+    return sealed?.rangeTombstones?.deletes(version, revision, this.#endSub) === true;
   }
 }
 

@@ -3,22 +3,24 @@
  * in which the backend's behavior should be obvious.
  */
 
-import type { LeaseId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import type {
-  Backend,
-  BackendPosition,
-  BinaryKey,
-  CompactionProgress,
-  KeyMetadata,
-  KeySpan,
-  ScanOptions,
-  ScanPart,
-  ScanPartOptions,
-  SealedMemtable,
-  Version,
-  VersionSize,
+import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
+import {
+  type Backend,
+  type BackendPosition,
+  type BinaryKey,
+  type CompactionProgress,
+  type KeyMetadata,
+  type KeySpan,
+  type RangeTombstone,
+  type ScanOptions,
+  type ScanPart,
+  type ScanPartOptions,
+  type SealedMemtable,
+  sizeOfVersion,
+  type Version,
+  type VersionSize,
 } from "../../../storage/backend/backend.ts";
-import { sizeOfVersion } from "../../../storage/backend/backend.ts";
+import { expandedVersions, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
 
 const noBytes = new Uint8Array(0);
 
@@ -135,7 +137,11 @@ export class PlainBackend implements Backend {
   }
 
   writeNow(memtable: SealedMemtable): void {
-    for (const v of memtable.versions) {
+    const liveKeys = (range: RangeTombstone) =>
+      this.#live(spanOfTombstone(range), range.modRevision)
+        .filter(({ lease }) => range.lease === noLease || lease === range.lease)
+        .map(({ key }) => key);
+    for (const v of expandedVersions(memtable, liveKeys)) {
       const { key, modRevision, sub, createRevision, version, lease, value } = v;
       this.#versions.push({ key, modRevision, sub, createRevision, version, lease, value });
     }

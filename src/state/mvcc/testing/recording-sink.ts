@@ -4,6 +4,7 @@ import type { Revision } from "../../../lib/ids.ts";
 import { finish } from "../../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
 import { EventBatch } from "../watch/event-batch.ts";
+import { EventList } from "../watch/event-list.ts";
 import type { WatcherInfo, WatchSink } from "../watch/types.ts";
 import type { WatchHub } from "../watch/watch-hub.ts";
 
@@ -26,9 +27,16 @@ export function deliverAll(hub: WatchHub): void {
   }
 }
 
+/** Returns a batch without a store, so a long run of deletions must have no previous values. */
+export function eventBatchOf(events: readonly StoreEvent[]): EventBatch {
+  const list = new EventList({ keyValueAt: () => undefined });
+  for (const event of events) list.push(event);
+  return new EventBatch(list);
+}
+
 /** Returns the bytes that a client receives for `events`, without the response headers. */
 export function wireOf(events: readonly StoreEvent[], withPrevKv: boolean): Uint8Array {
-  const batch = new EventBatch(events);
+  const batch = eventBatchOf(events);
   finish(batch.encode(withPrevKv));
   const options = { fromRevision: 0, combineUpTo: 0, fragmentBytes: Number.POSITIVE_INFINITY };
   return concatBytes(
@@ -48,10 +56,12 @@ export class RecordingSink implements WatchSink {
   /** If set, the hub pauses the stream when it is crowded. */
   pause?: (delayMs: number) => void;
   #last: EventBatch | undefined;
+  #lastEvents: readonly StoreEvent[] = [];
 
   events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean {
+    if (batch !== this.#last) this.#lastEvents = [...batch.events];
     this.#last = batch;
-    return this.#take({ kind: "events", id: watcher.id, events: batch.events, revision, isBehind });
+    return this.#take({ kind: "events", id: watcher.id, events: this.#lastEvents, revision, isBehind });
   }
 
   keeps(batch: EventBatch): boolean {

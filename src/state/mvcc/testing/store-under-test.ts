@@ -22,9 +22,12 @@ export class StoreUnderTest {
   store: MvccStore;
   #leases: ReadonlySet<LeaseId> = new Set();
   readonly #log: Logged[] = [];
+  readonly #tombstoneBytesMax: number;
   #sealed: ReturnType<MvccStore["seal"]>;
 
-  constructor(backend: Backend) {
+  /** The seed selects whether deletions use range tombstones always, after a few keys, or never. */
+  constructor(backend: Backend, seed: number) {
+    this.#tombstoneBytesMax = [0, 500, 0, 1500, Number.POSITIVE_INFINITY][seed % 5]!;
     this.backend = backend;
     this.store = this.#open();
   }
@@ -35,6 +38,7 @@ export class StoreUnderTest {
       leases: { has: (lease) => this.#leases.has(lease) },
       cacheBytes: 4000,
       rowCacheBytes: 8000,
+      tombstoneBytesMax: this.#tombstoneBytesMax,
     });
   }
 

@@ -107,7 +107,7 @@ export class WatchRun {
   constructor(seed: number, backend: Backend, injectBug?: (hub: WatchHub) => void) {
     this.#random = new Random(seed);
     this.#generator = new RandomOps(this.#random);
-    this.#tested = new StoreUnderTest(backend);
+    this.#tested = new StoreUnderTest(backend, seed);
     this.#hub = new WatchHub(this.#tested.store);
     injectBug?.(this.#hub);
     for (let i = 0; i < 3; i++) this.#clients.push(new Client(this.#hub, this.#model));

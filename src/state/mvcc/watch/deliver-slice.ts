@@ -6,10 +6,12 @@
 import { keyValueFieldSize } from "../../../codec/key-value.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import type { Version } from "../../../storage/backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../../storage/backend/errors.ts";
-import { type ChangeSlice, jumpRevisions, type StoreEvent } from "../types.ts";
+import { type ChangeSlice, jumpRevisions, type StoreEvent, type VersionPages } from "../types.ts";
 import type { Cursor } from "./cursor.ts";
 import { EventBatch } from "./event-batch.ts";
+import { EventList } from "./event-list.ts";
 import type { WatchSource } from "./types.ts";
 import { VersionEvent } from "./version-event.ts";
 import type { StoreWatcher, WatcherGroup, WatcherStream } from "./watcher.ts";
@@ -72,14 +74,22 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
   if (!isSynced && source.compactRevision > cursor.position + 1) return;
   cursor.position = slice.upTo;
-  if (slice.corruption !== undefined) {
-    // The keys of this revision are unknown, so any watcher may need it.
-    for (const watcher of cursor.index.all()) {
-      if (watcher.minRevision <= slice.upTo) delivery.cancel(watcher, slice.corruption);
-    }
-  }
+  if (slice.corruption !== undefined) return cancelAll(delivery, slice.corruption);
   if (!isSynced) cancelLost(delivery, slice);
-  const matches = yield* match(delivery, slice);
+
+  let matches: Map<WatcherGroup, GroupMatch>;
+  try {
+    matches = yield* match(delivery, slice);
+  } catch (error) {
+    if (!(error instanceof BackendCorruptError)) throw error;
+    return cancelAll(delivery, error);
+  }
+  const mayBeIncomplete = slice.rest !== undefined && !isSynced && source.compactRevision > slice.upTo;
+  if (mayBeIncomplete) {
+    cursor.position = from;
+    return;
+  }
+
   const loads = new Map<WatcherStream, StreamLoad>();
   const revisions = cursor.position - from;
   let weight = 0;
@@ -88,18 +98,18 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
       const batch = matched.batchFor(watcher);
       if (batch === undefined) continue;
       if (isFull(watcher.stream) && watcher.stream.sink.keeps?.(batch) !== true) {
-        watcher.minRevision = batch.events[0]!.modRevision;
+        watcher.minRevision = batch.events.firstRevision;
         delivery.fallBehind(watcher);
       } else if (watcher.prevKv && !matched.hasPrevKvsOf(watcher)) {
-        watcher.minRevision = batch.events[0]!.modRevision;
+        watcher.minRevision = batch.events.firstRevision;
         delivery.defer(watcher);
       } else {
         if (batch.encoded(watcher.prevKv) === undefined) yield* encodeFor(delivery, watcher, batch);
         const load = loads.get(watcher.stream) ?? { watchers: 0, responses: 0 };
         if (load.watchers++ === 0) loads.set(watcher.stream, load);
-        load.responses += batch.revisionCount;
+        load.responses += batch.events.revisionCount;
         const isBehind =
-          (batch.revisionCount > 1 && load.responses > revisions + crowdedAbove) ||
+          (batch.events.revisionCount > 1 && load.responses > revisions + crowdedAbove) ||
           (!isSynced && isFarBehind(watcher, batch, lastRevision));
         if (watcher.state !== "ended") send(delivery, watcher, batch, isBehind);
         // Otherwise the cursor would read its next slice only to discard it.
@@ -115,9 +125,16 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   if (cursor.position >= lastRevision && delivery.mayPause()) pauseCrowded(loads, revisions);
 }
 
+/** The keys of the cursor's revision are unknown, so any watcher may need it. */
+function cancelAll({ cursor, cancel }: SliceDelivery, error: BackendCorruptError): void {
+  for (const watcher of cursor.index.all()) {
+    if (watcher.minRevision <= cursor.position) cancel(watcher, error);
+  }
+}
+
 /** Whether etcd would not have kept a watcher synced. A few large values fill a stream, but not etcd's queue. */
 function isFarBehind({ replayUpTo, stream }: StoreWatcher, batch: EventBatch, lastRevision: number): boolean {
-  const first = batch.events[0]!.modRevision;
+  const first = batch.events.firstRevision;
   return first <= replayUpTo || stream.isCrowded || lastRevision - first >= crowdedAbove;
 }
 
@@ -159,7 +176,11 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
   let prevKvBytes = 0;
   let prevKvsWeight = 0;
   let weight = 0;
-  for (const version of slice.versions) {
+  for (const version of slice.rest ? withPauses(slice.versions, slice.rest) : slice.versions) {
+    if (version === undefined) {
+      yield;
+      continue;
+    }
     if (prevKvBytes >= sliceBytes && version.modRevision !== revision) {
       cursor.position = (version.modRevision - 1) as Revision;
       break;
@@ -173,7 +194,7 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
       event ??= new VersionEvent(version, source);
       let matched = matches.get(group);
       if (matched === undefined) {
-        matched = new GroupMatch(group);
+        matched = new GroupMatch(group, source);
         matches.set(group, matched);
       }
       matched.events.push(event);
@@ -193,6 +214,15 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
     yield;
   }
   return matches;
+}
+
+/** Yields the versions, and undefined after each page of `rest`. */
+function* withPauses(first: readonly Version[], rest: VersionPages): Generator<Version | undefined> {
+  yield* first;
+  for (const page of rest) {
+    yield* page;
+    yield;
+  }
 }
 
 /** Reads the event's previous value, and returns the encoded size of both key-value pairs. */
@@ -229,7 +259,7 @@ function send(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch,
 
 /** The events of the slice in one group's range, and their subsets for watchers with filters. */
 class GroupMatch {
-  readonly events: StoreEvent[] = [];
+  readonly events: EventList;
   /**
    * The first revision for which previous values are read, by kind of event. Watchers whose stream is full
    * are not considered.
@@ -239,7 +269,8 @@ class GroupMatch {
   #subsets: Map<number, EventBatch | undefined> | undefined;
   #all: EventBatch | undefined;
 
-  constructor(group: WatcherGroup) {
+  constructor(group: WatcherGroup, source: WatchSource) {
+    this.events = new EventList(source);
     const from = this.#prevKvsFrom;
     for (const { prevKv, stream, noPut, noDelete, minRevision } of group.watchers) {
       if (!prevKv || isFull(stream)) continue;
@@ -268,8 +299,8 @@ class GroupMatch {
 
   /** Returns the events that the watcher needs, or undefined if there are none. */
   batchFor(watcher: StoreWatcher): EventBatch | undefined {
-    if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
-    const skipped = Math.max(0, watcher.minRevision - this.events[0]!.modRevision);
+    if (watcher.minRevision > this.events.lastRevision) return undefined;
+    const skipped = Math.max(0, watcher.minRevision - this.events.firstRevision);
     if (skipped === 0 && watcher.unfiltered) return this.#unfiltered();
     const id = 4 * skipped + (watcher.noPut ? 2 : 0) + (watcher.noDelete ? 1 : 0);
     this.#subsets ??= new Map();

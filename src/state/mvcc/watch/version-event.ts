@@ -5,18 +5,18 @@ import { sharedValueBytesMin } from "../../../codec/watch.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { CorruptVersion, Version } from "../../../storage/backend/backend.ts";
 import { keyBytesOf, OverlayVersion, ownBytes, toKeyValue } from "../overlay/memtable.ts";
+import type { MvccStore } from "../store.ts";
 import type { StoreEvent } from "../types.ts";
-import type { WatchSource } from "./types.ts";
 
 export class VersionEvent implements StoreEvent {
   readonly kind: "put" | "delete";
   readonly #version: Version;
-  readonly #source: Pick<WatchSource, "keyValueAt">;
+  readonly #source: Pick<MvccStore, "keyValueAt">;
   #kv: KeyValue | undefined = undefined;
   /** `null` until it is needed. */
   #prevKv: KeyValue | undefined | null = null;
 
-  constructor(version: Version, source: Pick<WatchSource, "keyValueAt">) {
+  constructor(version: Version, source: Pick<MvccStore, "keyValueAt">) {
     this.kind = version.version === 0 ? "delete" : "put";
     this.#version = version;
     this.#source = source;
@@ -58,9 +58,12 @@ export class VersionEvent implements StoreEvent {
     if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;
     const { key, modRevision } = version;
     if (version instanceof OverlayVersion) {
-      let older = version.older;
-      while (older !== undefined && older.modRevision === modRevision) older = older.older;
-      if (older !== undefined) return older.version === 0 ? undefined : toKeyValue(older, older.keyBytes);
+      let first = version;
+      while (first.older?.modRevision === modRevision) first = first.older;
+      const { older } = first;
+      if (older?.version === 0) return undefined;
+      // If the revision starts by creating the key, a range tombstone has deleted `older`.
+      if (older !== undefined && first.version !== 1) return toKeyValue(older, older.keyBytes);
     }
     return this.#source.keyValueAt(key, (modRevision - 1) as Revision, version);
   }

@@ -89,7 +89,7 @@ export class StoreWatcher implements WatcherInfo {
     if (this.minRevision <= revision) this.minRevision = (revision + 1) as Revision;
   }
 
-  wants(event: StoreEvent): boolean {
+  wants(event: Pick<StoreEvent, "kind" | "modRevision">): boolean {
     if (event.modRevision < this.minRevision) return false;
     return event.kind === "put" ? !this.noPut : !this.noDelete;
   }

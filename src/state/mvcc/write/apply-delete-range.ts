@@ -2,12 +2,14 @@
 
 import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { noLease } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Version } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
 import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
 import { isEmpty, ReadView, spanOf } from "../read/read-view.ts";
+import { KeyRemover } from "./key-remover.ts";
 
 /** Deletes the live keys of the span in key order, including keys put earlier in the same transaction. */
 export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): Steps<DeleteRangeResponse> {
@@ -18,19 +20,19 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
   const view = new ReadView(layers, layers.writeRevision);
   const scan = new MergedScan(view, span, { keysOnly: !request.prevKv });
   const prevKvs: KeyValue[] = [];
-  let deleted = 0;
+  const remover = new KeyRemover(layers, noLease);
   for (;;) {
     const rows: Version[] = [];
     scan.fill(rows, keysPerStep);
     for (const row of rows) {
-      const keyBytes = keyBytesOf(row);
-      if (request.prevKv) prevKvs.push(toKeyValue(row, keyBytes));
-      layers.remove(row.key, keyBytes);
+      if (request.prevKv) prevKvs.push(toKeyValue(row, keyBytesOf(row)));
+      remover.remove(row.key);
     }
-    deleted += rows.length;
-    if (scan.done) return { deleted, prevKvs };
+    if (scan.done) break;
     yield;
   }
+  remover.end();
+  return { deleted: remover.count, prevKvs };
 }
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {

@@ -2,13 +2,14 @@ import { errors } from "../../../codec/errors/table.ts";
 import { decodeLeaseId } from "../../../codec/lease.ts";
 import type { LeaseId } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import type { RevokedKeys } from "../../mvcc/types.ts";
 import type { ApplyState } from "../apply-state.ts";
 import { authorizeLeaseKeys } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import { addsNothing, auditsRequest, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
-/** Revokes a lease. The result is the list of keys deleted with it, as binary strings. */
-export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
+/** Revokes a lease and deletes its keys. */
+export const leaseRevoke: RequestKind<LeaseId, RevokedKeys> = {
   field: 9,
   name: "leaseRevoke",
   decode: decodeLeaseId,
@@ -23,8 +24,8 @@ export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   apply: (state, id, entry) => ({ steps: revoke(state, id, entry) }),
   count({ leasesRevoked, deletes, txns }, _id, keys) {
     leasesRevoked.inc();
-    deletes.inc(keys.length);
-    if (keys.length > 1) txns.inc();
+    deletes.inc(keys.count);
+    if (keys.count > 1) txns.inc();
   },
   describe: (id) => `id:${hexId(id)}`,
   trace: () => undefined,
@@ -36,7 +37,7 @@ function* revoke(
   { store, lessor, onLeaseRevoked }: ApplyState,
   id: LeaseId,
   { index, term }: EntryPosition,
-): Steps<readonly string[]> {
+): Steps<RevokedKeys> {
   if (!lessor.has(id)) throw errors.leaseNotFound();
   const keys = yield* store.applyLeaseRevoke(id, index, term);
   store.applyMeta([lessor.revoke(id)], index, term);

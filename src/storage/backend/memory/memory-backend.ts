@@ -7,24 +7,26 @@ import { binarySearch } from "../../../lib/binary-search.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
-import type {
-  Backend,
-  BackendPosition,
-  BinaryKey,
-  CompactionPace,
-  CompactionProgress,
-  HistoryPosition,
-  KeyMetadata,
-  KeySpan,
-  ScanOptions,
-  ScanPart,
-  ScanPartOptions,
-  SealedMemtable,
-  Version,
-  VersionSize,
+import {
+  type Backend,
+  type BackendPosition,
+  type BinaryKey,
+  type CompactionPace,
+  type CompactionProgress,
+  type HistoryPosition,
+  type KeyMetadata,
+  type KeySpan,
+  type RangeTombstone,
+  type ScanOptions,
+  type ScanPart,
+  type ScanPartOptions,
+  type SealedMemtable,
+  sizeOfVersion,
+  type Version,
+  type VersionSize,
 } from "../backend.ts";
-import { sizeOfVersion } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
+import { expandedVersions } from "../range-tombstone.ts";
 import { History } from "./history.ts";
 
 export interface MemoryBackendOptions {
@@ -206,14 +208,15 @@ export class MemoryBackend implements Backend {
   async #write(memtable: SealedMemtable): Promise<void> {
     // Always yield first, so that callers cannot depend on small writes being synchronous.
     await this.#pause();
-    const { versions, meta, revision, appliedIndex, appliedTerm, compactRevision } = memtable;
+    const { meta, revision, appliedIndex, appliedTerm, compactRevision } = memtable;
     let last: { modRevision: number; sub: number } = {
       modRevision: this.#position.revision,
       sub: Number.POSITIVE_INFINITY,
     };
-    for (let i = 0; i < versions.length; i++) {
-      if (i > 0 && i % rowsPerBatch === 0) await this.#pause();
-      const version = versions[i]!;
+    let rows = 0;
+    for (const version of expandedVersions(memtable, (range) => this.#liveKeys(range))) {
+      if (rows > 0 && rows % rowsPerBatch === 0) await this.#pause();
+      rows++;
       const { modRevision, sub } = version;
       const isNewer = modRevision > last.modRevision || (modRevision === last.modRevision && sub > last.sub);
       assert(isNewer, `version ${modRevision}.${sub} is not newer`);
@@ -234,6 +237,15 @@ export class MemoryBackend implements Backend {
     }
     this.#bytesTotal = Math.max(this.#bytesTotal, this.#bytesInUse);
     this.#position = { ...this.#position, revision, appliedIndex, appliedTerm, compactRevision };
+  }
+
+  /** Searches for each key separately, because the maps change between two of them. */
+  *#liveKeys({ firstKey, lastKey, lease }: RangeTombstone): Generator<BinaryKey, void, undefined> {
+    const index = lease === noLease ? this.#keys : this.#leases.get(lease);
+    let key: BinaryKey | undefined = firstKey;
+    for (; key !== undefined && key <= lastKey; key = index?.nextHigherKey(key)) {
+      if (this.#keys.get(key)!.at(-1)!.version !== 0) yield key;
+    }
   }
 
   #append(input: Version): void {

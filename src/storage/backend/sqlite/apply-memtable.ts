@@ -5,14 +5,21 @@
  * pages, which keeps scattered writes cheap.
  */
 import { assert } from "../../../lib/assert.ts";
+import { fromBinaryKey } from "../../../lib/binary-key.ts";
+import { binarySearch } from "../../../lib/binary-search.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import type { Revision } from "../../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { RangeTombstone } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
+import { precedes } from "../range-tombstone.ts";
 import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
 import type { MemtableReader } from "./memtable-buffer.ts";
 import type { MetaWriter } from "./meta-writer.ts";
+import { RangeRemover } from "./range-remover.ts";
 import { isMilestone, tableOf } from "./schema.ts";
 import type { State } from "./state.ts";
 import { largeValueBytesMin } from "./value-file.ts";
@@ -28,6 +35,7 @@ export class MemtableWriter {
   #import: ImportWriter | undefined;
   readonly #insertLog: SqliteStatement;
   readonly #keyTables: KeyTableWriter;
+  readonly #ranges: RangeRemover;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
@@ -47,6 +55,7 @@ export class MemtableWriter {
     this.#file = file;
     this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
     this.#keyTables = new KeyTableWriter(db, file);
+    this.#ranges = new RangeRemover(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
@@ -60,14 +69,14 @@ export class MemtableWriter {
 
   /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
   apply(memtable: MemtableReader, state: State, pause: () => void): State {
-    const { rowCount } = memtable;
+    const rowCount = memtable.rangeTombstones.reduce((rows, { count }) => rows + count, memtable.rowCount);
     checkOrder(memtable, state);
     this.#values.reserve(memtable.largeValueBlocks);
     // Buffering metadata during an import is only correct if the table started empty.
     if (memtable.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
-    if (this.#import === undefined) this.#applyRows(memtable, state.next_seq);
+    if (this.#import === undefined) this.#applyChanges(memtable, state.next_seq);
     else this.#importRows(this.#import, memtable, state.next_seq, pause);
     for (const { bucket, key, value } of memtable.changes()) this.#meta.set(bucket, key, value);
     return {
@@ -80,20 +89,55 @@ export class MemtableWriter {
     };
   }
 
-  #applyRows(memtable: MemtableReader, firstSeq: number): void {
+  /** A range tombstone refers to the state that the rows before it leave, so those are written first. */
+  #applyChanges(memtable: MemtableReader, firstSeq: number): void {
     const { rowCount } = memtable;
-    const { keys, lastRowOf, before } = groupByKey(memtable);
     const work: Work = {
       memtable,
-      before,
+      before: new Int32Array(rowCount),
       firstSeq,
       prev: new Float64Array(rowCount),
       chain: new Float64Array(rowCount),
       nextTombstone: "",
     };
-    for (const key of keys) this.#applyKey(work, key, lastRowOf.get(key)!);
-    for (let row = 0; row < rowCount; row++) {
+    let start = 0;
+    for (const range of memtable.rangeTombstones) {
+      const end = binarySearch(rowCount, (row) =>
+        precedes(range, { modRevision: memtable.main(row) as Revision, sub: memtable.sub(row) }),
+      );
+      this.#applyRows(work, start, end);
+      this.#applyRange(range, work.firstSeq + end);
+      work.firstSeq += range.count;
+      start = end;
+    }
+    this.#applyRows(work, start, rowCount);
+  }
+
+  #applyRows(work: Work, start: number, end: number): void {
+    const { memtable, firstSeq } = work;
+    const lastRowOf = groupByKey(work, start, end);
+    work.nextTombstone = "";
+    for (const key of [...lastRowOf.keys()].sort()) this.#applyKey(work, key, lastRowOf.get(key)!);
+    for (let row = start; row < end; row++) {
       this.#appendLog(memtable, row, firstSeq + row, { prev: work.prev[row]!, chain: work.chain[row]! });
+    }
+  }
+
+  #applyRange(range: RangeTombstone, firstSeq: number): void {
+    const first = fromBinaryKey(range.firstKey);
+    const last = fromBinaryKey(range.lastKey);
+    const { modRevision: main, sub } = range;
+    const metadata = { seq: firstSeq, main, sub, create_rev: 0, version: 0, lease: null, chain: 0 };
+    for (const rows of this.#ranges.remove(range, first, last)) {
+      for (const { key, seq: prev, chain } of rows) {
+        metadata.chain = chain + 1;
+        if (isMilestone(metadata.chain)) this.#insertMilestone.run(key, metadata.seq);
+        this.#keyTables.store(key, metadata, undefined);
+        this.#keys.add(key);
+        this.#insertVersion(key, noBytes, metadata, prev);
+        metadata.seq++;
+        metadata.sub++;
+      }
     }
   }
 
@@ -174,11 +218,17 @@ export class MemtableWriter {
   }
 
   #appendLog(memtable: MemtableReader, row: number, seq: number, { prev, chain }: Link): void {
-    const key = memtable.key(row);
-    const bytes = memtable.value(row);
+    this.#insertVersion(memtable.key(row), memtable.value(row), metadataOf(memtable, row, seq, chain), prev);
+  }
+
+  #insertVersion(
+    key: Uint8Array,
+    bytes: Uint8Array,
+    metadata: Omit<StoredMetadata, "head_check">,
+    prev: number,
+  ): void {
     const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
-    const metadata = metadataOf(memtable, row, seq, chain);
-    const { main, sub, create_rev, version, lease } = metadata;
+    const { seq, main, sub, create_rev, version, lease, chain } = metadata;
     const checksum = metadataChecksum(metadata, prev, key);
     const storedValueChecksum = valueChecksum(value, checksum);
     this.#insertLog.run(
@@ -203,8 +253,8 @@ interface Work {
   readonly memtable: MemtableReader;
   /** For each row, the index of the previous row with the same key, or -1. */
   readonly before: Int32Array;
-  /** The seq of row 0. */
-  readonly firstSeq: number;
+  /** The seq of row 0, plus the keys of the range tombstones written so far. */
+  firstSeq: number;
   /** For each row, the values of its columns `prev` and `chain`. */
   readonly prev: Float64Array;
   readonly chain: Float64Array;
@@ -239,21 +289,13 @@ function checkOrder(memtable: MemtableReader, state: State): void {
   assert(memtable.compactRevision >= state.compact_revision, "compact revision decreased");
 }
 
-interface Grouped {
-  /** The distinct keys, sorted. */
-  readonly keys: string[];
-  readonly lastRowOf: ReadonlyMap<string, number>;
-  /** For each row, the index of the previous row with the same key, or -1. */
-  readonly before: Int32Array;
-}
-
-function groupByKey(memtable: MemtableReader): Grouped {
+/** Fills `before` for the rows in [start, end), and returns the last row of each key. */
+function groupByKey({ memtable, before }: Work, start: number, end: number): Map<string, number> {
   const lastRowOf = new Map<string, number>();
-  const before = new Int32Array(memtable.rowCount);
-  for (let row = 0; row < memtable.rowCount; row++) {
+  for (let row = start; row < end; row++) {
     const key = memtable.keyText(row);
     before[row] = lastRowOf.get(key) ?? -1;
     lastRowOf.set(key, row);
   }
-  return { keys: [...lastRowOf.keys()].sort(), lastRowOf, before };
+  return lastRowOf;
 }

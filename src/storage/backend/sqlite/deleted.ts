@@ -83,7 +83,7 @@ export class DeletedReader {
   }
 
   /** Records the deletions of a memtable before it is written. A retried memtable is ignored. */
-  record({ versions, revision }: SealedMemtable): void {
+  record({ versions, rangeTombstones, revision }: SealedMemtable): void {
     if (revision <= this.#recordedRevision) return;
     this.#recordedRevision = revision;
     const added: Deletion[] = [];
@@ -107,11 +107,15 @@ export class DeletedReader {
     this.#recentBytes += addedBytes;
     // If the loop stopped early, this also evicts the oldest of `added`, and so covers the deletions before it.
     let evicted = 0;
-    for (; this.#recentBytes > recentBytesMax; evicted++) {
+    // The keys of a range tombstone are unknown, so reads from before it must search the table.
+    const unknownUpTo = rangeTombstones?.at(-1)?.modRevision ?? 0;
+    const isObsolete = (deletion?: Deletion) => deletion !== undefined && deletion.until <= unknownUpTo;
+    for (; this.#recentBytes > recentBytesMax || isObsolete(this.#recent[evicted]); evicted++) {
       this.#recentBytes -= bytesOf(this.#recent[evicted]!);
       this.#recentAfter = this.#recent[evicted]!.until;
     }
     this.#recent.splice(0, evicted);
+    this.#recentAfter = Math.max(this.#recentAfter, unknownUpTo);
   }
 
   /** Returns up to `pastVisitsMax` tombstones, which include those of the keys that were live at the revision. */

@@ -23,7 +23,7 @@ export class Headroom {
 
   /** Call after a memtable is committed. */
   written(memtable: MemtableReader): void {
-    if (memtable.isImport) this.#keyBytes = undefined;
+    if (memtable.isImport || memtable.rangeTombstones.length > 0) this.#keyBytes = undefined;
     if (this.#keyBytes === undefined) return;
     for (let row = 0; row < memtable.rowCount; row++) {
       const version = memtable.version(row);

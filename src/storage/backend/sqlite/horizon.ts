@@ -29,6 +29,7 @@ export class Horizon {
     this.compactRevision = Math.max(this.compactRevision, memtable.compactRevision);
     this.submittedRevision = Math.max(this.submittedRevision, memtable.revision);
     this.nextSeq += memtable.versions.length;
+    for (const { count } of memtable.rangeTombstones ?? []) this.nextSeq += count;
   }
 
   written(state: State): void {

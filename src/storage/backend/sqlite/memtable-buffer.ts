@@ -1,19 +1,20 @@
 /**
  * Encodes a memtable as one buffer that the writer thread reads without copying.
  *
- * header   8 numbers (float64)
+ * header   9 numbers (float64)
  *   rows     48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
  *            lease (low and high half), 4 bytes unused
  *   changes  16 bytes each: bucket length, key length, value length, 1 to delete (uint32)
  *   bytes    key and value of each row, then bucket, key and value of each change, without padding
+ *   ranges   the range tombstones, which are few, as JSON
  *
  * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
  */
 import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import type { SealedMemtable } from "../backend.ts";
+import type { RangeTombstone, SealedMemtable } from "../backend.ts";
 import { blocksOf, largeValueBytesMin } from "./value-file.ts";
 
-const headerFloats = 8;
+const headerFloats = 9;
 const rowFloats = 6;
 const changeWords = 4;
 
@@ -29,6 +30,8 @@ export function encodeMemtable(
   const bytesAt = size;
   for (let i = 0; i < versions.length; i++) size += versions[i]!.key.length + versions[i]!.value.length;
   for (const change of meta) size += change.bucket.length + change.key.length + (change.value?.length ?? 0);
+  const ranges = encodeRanges(memtable.rangeTombstones ?? []);
+  size += ranges.length;
 
   const buffer = allocate(Math.ceil(size / 8) * 8);
   const floats = new Float64Array(buffer);
@@ -42,6 +45,7 @@ export function encodeMemtable(
   floats[5] = memtable.compactRevision;
   floats[6] = size;
   floats[7] = memtable.isImport ? (memtable.importContinues ? 2 : 1) : 0;
+  floats[8] = ranges.length;
 
   let at = bytesAt;
   for (let i = 0; i < versions.length; i++) {
@@ -76,7 +80,16 @@ export function encodeMemtable(
     if (value) bytes.set(value, at);
     at += value?.length ?? 0;
   }
+  writeString(bytes, at, ranges);
   return buffer;
+}
+
+function encodeRanges(ranges: readonly RangeTombstone[]): string {
+  return JSON.stringify(ranges.map((range) => ({ ...range, lease: String(range.lease) })));
+}
+
+function decodeRanges(text: string): RangeTombstone[] {
+  return JSON.parse(text, (field, value) => (field === "lease" ? BigInt(value) : value));
 }
 
 /** Writes a binary string (a key or an ASCII bucket name) and returns the offset after it. */
@@ -97,6 +110,7 @@ export class MemtableReader {
   readonly compactRevision: Revision;
   readonly isImport: boolean;
   readonly importContinues: boolean;
+  readonly rangeTombstones: readonly RangeTombstone[];
   /** Bytes in use. */
   readonly size: number;
   /** Total size of the values that belong in the value file. */
@@ -122,6 +136,9 @@ export class MemtableReader {
     this.size = this.#floats[6]!;
     this.isImport = this.#floats[7] !== 0;
     this.importContinues = this.#floats[7] === 2;
+    this.rangeTombstones = decodeRanges(
+      this.#bytes.toString("latin1", this.size - this.#floats[8]!, this.size),
+    );
     this.#changesAt = (headerFloats + this.rowCount * rowFloats) * 8;
     this.#keyAt = new Uint32Array(this.rowCount + 1);
     let at = this.#changesAt + this.changeCount * changeWords * 4;

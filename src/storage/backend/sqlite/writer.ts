@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
+import { expandedBytesOf } from "../range-tombstone.ts";
 import { MemtableWriter } from "./apply-memtable.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
@@ -156,12 +157,14 @@ export class SqliteWriter {
   write(buffer: ArrayBufferLike): void {
     const memtable = new MemtableReader(buffer);
     const { appliedIndex } = memtable;
+    const expandedBytes = expandedBytesOf(memtable.rangeTombstones);
     if (this.#failedWrite !== undefined && this.#failedWrite.appliedIndex !== appliedIndex)
       throw this.#failedWrite.error;
     this.#failedWrite = undefined;
     try {
       // A key is stored in up to three tables.
-      this.#fitQuota(3 * (memtable.size - memtable.largeValueBytes), memtable.largeValueBlocks * blockBytes);
+      const pageBytes = 3 * (memtable.size - memtable.largeValueBytes) + expandedBytes;
+      this.#fitQuota(pageBytes, memtable.largeValueBlocks * blockBytes);
       this.#transaction(() => {
         return this.#memtables.apply(memtable, this.#state, () => this.#bulkLoad?.syncAndPause());
       });
@@ -170,6 +173,7 @@ export class SqliteWriter {
       throw error;
     }
     this.#headroom.written(memtable);
+    this.#bytesWritten += expandedBytes;
     this.#bytesWritten += memtable.size - (this.#bulkLoad === undefined ? memtable.largeValueBytes : 0);
     this.#fitQuota(0, 0);
   }
