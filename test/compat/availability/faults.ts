@@ -68,10 +68,17 @@ export const faults: readonly Fault[] = [
     hitsLeader: true,
     apply: partition,
   },
+  // Only here are the victim's proposals committed without its knowledge, so that a wrongly invited retry is applied twice.
   {
-    name: "one-way-partition",
+    name: "inbound-partition",
+    title: "A follower can send to its peers, but not receive",
+    isSickState: true,
+    apply: partitionInbound,
+  },
+  {
+    name: "outbound-partition",
     title: "A follower can receive from its peers, but not send",
-    apply: partitionOneWay,
+    apply: partitionOutbound,
   },
   {
     name: "slow-disk",
@@ -160,12 +167,17 @@ async function corruptDatabase({ cluster, victim }: Site, hold: () => Promise<vo
   await cluster.startMember(victim);
 }
 
-async function partition(site: Site, hold: () => Promise<void>): Promise<void> {
-  for (const peer of peersOf(site)) site.network.cut(peer.name, site.victim.name, "hold");
-  await partitionOneWay(site, hold);
+function partition(site: Site, hold: () => Promise<void>): Promise<void> {
+  return partitionInbound(site, () => partitionOutbound(site, hold));
 }
 
-async function partitionOneWay(site: Site, hold: () => Promise<void>): Promise<void> {
+async function partitionInbound(site: Site, hold: () => Promise<void>): Promise<void> {
+  for (const peer of peersOf(site)) site.network.cut(peer.name, site.victim.name, "hold");
+  await hold();
+  site.network.healAll();
+}
+
+async function partitionOutbound(site: Site, hold: () => Promise<void>): Promise<void> {
   for (const peer of peersOf(site)) site.network.cut(site.victim.name, peer.name, "hold");
   await hold();
   site.network.healAll();

@@ -26,7 +26,7 @@ const { options, binary, dir } = setUpSuite(
   `  --only LIST     any of ${names.join()}
   --rounds N      the number of rounds in which etclite must be worse to fail (default: 6)
   --parallel N    the number of faults that run at the same time (default: one per CPU)
-  --cycles N      how often churn goes through the sick states, in about 45 s each (default: 3)
+  --cycles N      how often churn goes through the sick states, in about a minute each (default: 3)
   --seed N        selects churn's victims and durations`,
 );
 const selected = options.only.split(",");
