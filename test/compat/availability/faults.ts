@@ -160,7 +160,7 @@ async function corruptDatabase({ cluster, victim }: Site, hold: () => Promise<vo
   await until("the member exits or halts", () => !victim.isUp || hasHalted());
   await hold();
 
-  await victim.kill();
+  await victim.stop();
   await rm(memberDir, { recursive: true });
   await cp(copy, memberDir, { recursive: true });
   await rm(copy, { recursive: true });
