@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, it } from "node:test";
+import { repository } from "../../framework/paths.ts";
 import { type Round, shortfalls } from "./comparison.ts";
 import { type ClientRecord, countClient, type Measure, sumCounts } from "./counts.ts";
+import { faults } from "./faults.ts";
 import type { Observation } from "./workload.ts";
 
 const key = "key";
@@ -69,4 +73,9 @@ describe("the availability suite's verdict", () => {
     assert.equal(shortfalls({}, rounds).length, 0);
     assert.equal(shortfalls({ isSickState: true }, rounds).length, 1);
   });
+});
+
+it("has a row in the troubleshooting guide for each fault of the availability suite", () => {
+  const guide = readFileSync(join(repository, "docs/operations/troubleshooting.md"), "utf8");
+  for (const { title } of faults) assert.ok(guide.includes(`\n| ${title} | `), title);
 });
