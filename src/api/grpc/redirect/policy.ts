@@ -47,6 +47,10 @@ const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
 const followsRedirects = (call: GrpcCall): boolean =>
   usesGrpc(call) && call.metadata.get("client-api-version") !== undefined;
 
+/** npm's etcd3, which uses grpc-js, reopens its streams after any error. */
+const resumesStreams = (call: GrpcCall): boolean =>
+  followsRedirects(call) || call.metadata.get("user-agent")?.includes("grpc-node-js/") === true;
+
 export class RedirectPolicy {
   readonly #server: RedirectingServer;
   readonly #retries: Retries;
@@ -94,7 +98,7 @@ export class RedirectPolicy {
     const { log, settings } = this.#server;
     if (this.#mayRedirect(call) && this.#movesStream(call)) {
       const retriedMs = this.#retries.record(call, noBytes);
-      const isStranded = followsRedirects(call) && this.#hasNoOtherMember(call, retriedMs);
+      const isStranded = resumesStreams(call) && this.#hasNoOtherMember(call, retriedMs);
 
       // clientv3's KeepAliveOnce retries without any backoff.
       if (!isStranded) return this.#redirect(call, Math.min(retryHoldFraction * retriedMs, settings.tickMs));
@@ -135,7 +139,7 @@ export class RedirectPolicy {
 
   /** A client that may not resume a stream loses it only where it would with etcd, or if it has requested that. */
   #movesStream(call: GrpcCall): boolean {
-    if (followsRedirects(call)) return true;
+    if (resumesStreams(call)) return true;
     if (this.#isDown) return this.#untilLastingMs === 0;
     return this.#server.hasLeader && call.path === watchPath && requiresLeader(call);
   }

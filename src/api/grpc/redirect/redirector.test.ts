@@ -17,14 +17,16 @@ interface Caller {
   readonly client?: "other gRPC" | "HTTP" | "in-process";
   readonly requiresLeader?: boolean;
   readonly timeoutMs?: number | undefined;
+  readonly userAgent?: string;
   readonly parentPath?: string;
   readonly message?: Uint8Array;
 }
 
 /** `outcome` lists everything that has happened to the call: "served", and the reasons of errors. */
-function fakeCall(path: string, { client, requiresLeader, timeoutMs, parentPath }: Caller) {
+function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, parentPath }: Caller) {
   const fields = new Map<string, string>();
   if (client === undefined) fields.set("client-api-version", "3.7");
+  if (userAgent) fields.set("user-agent", userAgent);
   if (requiresLeader) fields.set("hasleader", "true");
 
   const listeners: (() => void)[] = [];
@@ -223,6 +225,16 @@ describe("streams on a member that cannot serve", () => {
 
     await clock.advance(10_000);
     assert.deepEqual([events.outcome, other.outcome], [["served", "noConnection"], ["served"]]);
+  });
+
+  it("of grpc-js move too, and are served if they return", async () => {
+    const { member, clock, open, retry } = await setUp("healthy");
+    const caller = { client: "other gRPC", userAgent: "grpc-node-js/1.14.7" } as const;
+    const renewals = open(keepAlive, caller);
+    member.loseLeader();
+    await clock.advance(500);
+    assert.deepEqual(renewals.outcome, ["served", "noConnection"]);
+    assert.deepEqual(await retry(() => open(keepAlive, caller)), ["served"]);
   });
 
   it("of other clients that require a leader fail after three election timeouts without one", async () => {
