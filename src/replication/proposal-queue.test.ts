@@ -10,16 +10,32 @@ import { put } from "../state/requests/kv/put.ts";
 import type { ProposedRequest } from "../state/requests/request-kind.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
 
-it("does not submit a rejected proposal after a lost one was queued in front of it", () => {
+function setUp(wasPaused = false) {
   const proposals = new Proposals(1n as MemberId, 0n);
   const submitted: Entry[] = [];
   const queue = new ProposalQueue({
     machine: { proposals, admit: (batch) => batch.length },
     clock: new FakeClock(),
     submit: (batch) => submitted.push(...batch) >= 0,
+    wasPaused: () => wasPaused,
     onPace() {},
   });
   const request = { kind: put, request: {}, bytes: noBytes } as ProposedRequest;
+  return { proposals, submitted, queue, request };
+}
+
+it("drops the request of a client that has cancelled it during a pause", () => {
+  for (const wasPaused of [false, true]) {
+    const { proposals, submitted, queue, request } = setUp(wasPaused);
+    const origin = { path: "", peer: { address: "" }, metadata: new Map(), cancelled: true };
+    queue.add(proposals.entry({ ...request, origin }, 0, () => {}));
+    queue.flush();
+    assert.equal(submitted.length, wasPaused ? 0 : 1);
+  }
+});
+
+it("does not submit a rejected proposal after a lost one was queued in front of it", () => {
+  const { proposals, submitted, queue, request } = setUp();
   const lost = proposals.entry(request, 0, () => {});
   const rejected = proposals.entry(request, 0, () => {});
 

@@ -18,6 +18,8 @@ export interface ProposalQueueOptions {
   readonly proposalBytesMax?: number | undefined;
   /** Passes a batch to the log. Returns false if the log cannot take it now. */
   readonly submit: (batch: Entry[]) => boolean;
+  /** Whether this member may have been paused, so that its new requests have waited in their sockets. */
+  readonly wasPaused?: () => boolean;
   /** Called when throttled proposals are due for another `flush`. */
   readonly onPace: () => void;
 }
@@ -64,7 +66,7 @@ export class ProposalQueue {
     const { machine, submit } = this.#options;
     const queued = this.#entries;
     const wasBlocked = this.#isBlocked;
-    const hasWaited = this.#hasWaited;
+    const hasWaited = this.#hasWaited || this.#options.wasPaused?.() === true;
     this.#hasWaited = false;
     this.#entries = [];
     this.#isBlocked = false;

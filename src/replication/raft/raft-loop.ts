@@ -89,6 +89,7 @@ export class RaftLoop {
     this.#queue = new ProposalQueue({
       ...options,
       submit: (batch) => this.#submit(batch),
+      wasPaused: () => this.staleness.hasFallenBehind,
       onPace: () => this.flush(),
     });
     this.#logReads = new LogReads(

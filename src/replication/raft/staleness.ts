@@ -39,6 +39,11 @@ export class Staleness {
     return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
   }
 
+  /** Whether this member has been current since its start, but not within the last second. */
+  get hasFallenBehind(): boolean {
+    return this.#caughtUpIndex >= 0 && this.lagMs >= staleMs;
+  }
+
   /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
     const { node, clock } = this.#options;
