@@ -39,9 +39,12 @@ const latin1Write: Latin1Write | undefined = (
   globalThis as { Buffer?: { prototype: { latin1Write?: Latin1Write } } }
 ).Buffer?.prototype.latin1Write;
 
+/** Up to this length, a loop costs less than a native call. */
+const loopBytesMax = 64;
+
 export function fromBinaryKey(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(key.length);
-  if (key.length > chunk) writeBinaryKey(bytes, 0, key);
+  if (key.length > loopBytesMax) writeBinaryKey(bytes, 0, key);
   else for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
   return bytes;
 }

@@ -4,8 +4,8 @@
  * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys share
  * pages, which keeps scattered writes cheap.
  */
+
 import { assert } from "../../../lib/assert.ts";
-import { fromBinaryKey } from "../../../lib/binary-key.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { Revision } from "../../../lib/ids.ts";
@@ -17,6 +17,7 @@ import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts"
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
+import { StemWriter } from "./long-keys.ts";
 import type { MemtableReader } from "./memtable-buffer.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { RangeRemover } from "./range-remover.ts";
@@ -29,6 +30,7 @@ import { keyName } from "./verify-row.ts";
 export class MemtableWriter {
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #stems: StemWriter;
   readonly #keys: KeyCollector;
   readonly #importKeysMax: number;
   /** Set during an import. */
@@ -53,6 +55,7 @@ export class MemtableWriter {
     this.#importKeysMax = importKeysMax;
     this.#db = db;
     this.#file = file;
+    this.#stems = new StemWriter(db, file);
     this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
     this.#keyTables = new KeyTableWriter(db, file);
     this.#ranges = new RangeRemover(db, file);
@@ -72,6 +75,7 @@ export class MemtableWriter {
     const rowCount = memtable.rangeTombstones.reduce((rows, { count }) => rows + count, memtable.rowCount);
     checkOrder(memtable, state);
     this.#values.reserve(memtable.largeValueBlocks);
+    memtable.storeLongKeys((key, row) => this.#stems.store(key, state.next_seq + row));
     // Buffering metadata during an import is only correct if the table started empty.
     if (memtable.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
@@ -124,8 +128,8 @@ export class MemtableWriter {
   }
 
   #applyRange(range: RangeTombstone, firstSeq: number): void {
-    const first = fromBinaryKey(range.firstKey);
-    const last = fromBinaryKey(range.lastKey);
+    const first = this.#stems.codec.encode(range.firstKey);
+    const last = this.#stems.codec.encode(range.lastKey);
     const { modRevision: main, sub } = range;
     const metadata = { seq: firstSeq, main, sub, create_rev: 0, version: 0, lease: null, chain: 0 };
     for (const rows of this.#ranges.remove(range, first, last)) {

@@ -9,20 +9,29 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
-import { BackendCopyError, BackendCorruptError } from "../errors.ts";
+import { BackendCopyError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { ValueFileCheck } from "./check-values.ts";
-import { curRow, leasedChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
+import {
+  curRow,
+  keyPartChecksum,
+  leasedChecksum,
+  metadataChecksum,
+  metaRowChecksum,
+  valueChecksum,
+} from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { isCorrupt, toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { headerProblems } from "./header.ts";
+import { KeyCodec } from "./long-keys.ts";
 import type { WorkerStart } from "./protocol.ts";
 import {
   type CurRow,
   fileName,
   headTableNames,
   isMilestone,
+  type KeyPartRow,
   type KeyTableName,
   type LeasedRow,
   type LogMetadataRow,
@@ -217,6 +226,7 @@ class StoreCheck {
     this.#checkState(state);
     this.#checkLog(state);
     for (const table of headTableNames) this.#checkKeyTable(table, state);
+    this.#checkKeyParts();
     this.#checkDisjoint();
     this.#checkMilestones();
     this.#checkLeased();
@@ -336,6 +346,7 @@ class StoreCheck {
   }
 
   #checkKeyTable(table: KeyTableName, state: State): void {
+    const codec = new KeyCodec(this.#db, this.#file);
     for (const row of this.#db.prepare<CurRow>(`SELECT * FROM ${table} ORDER BY key`).iterate()) {
       // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
@@ -343,12 +354,26 @@ class StoreCheck {
       if (metadataChecksum(row, curRow, row.key) !== row.head_check)
         this.#corruptMetadata(`${name}: fails its checksum`);
       else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
+      else if (unlessCorrupt(() => codec.decode(row.key)) === undefined)
+        this.#report(`${name}: a part of the key is missing or corrupt`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
       const version = this.#logMetadata.get(row.seq);
       if (!version) this.#report(`${name}: points to log row ${row.seq}, which is missing`);
       else if (!sameMetadata(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
+    }
+  }
+
+  /** A stem that no key continues is not a problem: compaction leaves one behind when it removes a corrupt row. */
+  #checkKeyParts(): void {
+    for (const table of ["stem", "tail"]) {
+      for (const { key, seq, row_check } of this.#db
+        .prepare<KeyPartRow>(`SELECT * FROM ${table}`)
+        .iterate()) {
+        if (keyPartChecksum(key, seq) !== row_check)
+          this.#corruptMetadata(`${table} row ${seq}: fails its checksum`);
+      }
     }
   }
 

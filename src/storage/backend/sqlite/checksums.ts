@@ -89,6 +89,12 @@ export function leasedChecksum(lease: Uint8Array, key: Uint8Array): number {
   return crc32(key, crc32(lease)) | 0;
 }
 
+/** Returns the checksum of a row of `stem` or `tail`. */
+export function keyPartChecksum(part: Uint8Array, seq: number): number {
+  if (!(part instanceof Uint8Array) || typeof seq !== "number") return noChecksum;
+  return crc32(part, crc32(`${seq} `)) | 0;
+}
+
 export function metaRowChecksum(bucket: string, key: Uint8Array, value: Uint8Array): number {
   if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noChecksum;
   // Include the key length, so that a shifted boundary between key and value is detected.

@@ -12,7 +12,9 @@
  *
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
+
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { StemWriter } from "./long-keys.ts";
 import { isMilestone, type LogMetadataRow } from "./schema.ts";
 import type { State } from "./state.ts";
 import { type ReferenceRow, referenceColumns, type ValueWriter } from "./value-writer.ts";
@@ -60,6 +62,7 @@ function newRound(revision: number, at: number, compactSeq: number): Round {
 
 export class Compactor {
   readonly #file: string;
+  readonly #stems: StemWriter;
   readonly #values: ValueWriter;
   #round: Round | undefined;
   readonly #next: SqliteStatement<LogMetadataRow>;
@@ -74,6 +77,7 @@ export class Compactor {
   constructor(db: SqliteDatabase, file: string, values: ValueWriter) {
     this.#values = values;
     this.#file = file;
+    this.#stems = new StemWriter(db, file);
     const columns = "seq, main, sub, create_rev, version, lease, prev, chain, key";
     this.#next = db.prepare(`SELECT ${columns}, head_check FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
     this.#metadata = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
@@ -155,7 +159,10 @@ export class Compactor {
         this.#deleteMilestoneOf.run(seq);
         continue;
       }
-      if (row.version === 0) this.#deleteTombstone.run(row.key, seq);
+      if (row.version === 0) {
+        this.#deleteTombstone.run(row.key, seq);
+        this.#stems.release(row.key);
+      }
       if (isMilestone(row.chain)) this.#deleteMilestone.run(row.key, seq);
     }
     return removed;

@@ -169,7 +169,7 @@ describe("corruption in a closed store", () => {
     await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
     flip(join(newer, fileName), 63, 3);
-    await assert.rejects(openLocally(newer), /format 13; expected format 5/);
+    await assert.rejects(openLocally(newer), /format 14; expected format 6/);
   });
 });
 

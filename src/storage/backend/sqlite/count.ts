@@ -3,11 +3,12 @@
  * of `cur` without decoding them (50,000 keys in about 1 ms). Otherwise it reads each entry, and only keys
  * deleted since that revision need a history lookup.
  */
-import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
+
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { BinaryKey, KeySpan } from "../backend.ts";
 import type { DeletedReader } from "./deleted.ts";
 import { curColumns } from "./key-tables.ts";
+import { KeyCodec } from "./long-keys.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";
@@ -31,6 +32,7 @@ interface SpanStatements {
 
 export class CountReader {
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #transaction: ReadTransaction;
   readonly #past: PastReader;
   readonly #deleted: DeletedReader;
@@ -45,6 +47,7 @@ export class CountReader {
     deleted: DeletedReader,
   ) {
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#transaction = transaction;
     this.#past = past;
     this.#deleted = deleted;
@@ -56,32 +59,32 @@ export class CountReader {
     if (this.#transaction.isAfter(at)) return this.#countPast(span, at, limit);
     const next = this.#keyAfter(span, limit);
     return {
-      count: next === undefined ? this.#statements(span).all.get(...boundsOf(span))!.live : limit,
+      count: next === undefined ? this.#statements(span).all.get(...this.#boundsOf(span))!.live : limit,
       next,
     };
   }
 
   /** Returns the key that follows the span's first `entries` entries in `cur`. */
   #keyAfter(span: KeySpan, entries: number): BinaryKey | undefined {
-    const row = this.#statements(span).boundary.get(...boundsOf(span), entries);
-    return row ? toBinaryKey(row.key) : undefined;
+    const row = this.#statements(span).boundary.get(...this.#boundsOf(span), entries);
+    return row ? this.#codec.decode(row.key) : undefined;
   }
 
   /** Shortens the span until its live, re-created and deleted keys are within their limits, and counts it. */
   #countPast({ from, to }: KeySpan, at: number, limit: number): CountResult {
     const deletedMax = Math.min(pastVisitsMax, Math.floor(limit / 2));
     let span = { from, to: this.#keyAfter({ from, to }, limit - deletedMax) ?? to };
-    const recreated = this.#statements(span).recreated.all(...boundsOf(span), at);
+    const recreated = this.#statements(span).recreated.all(...this.#boundsOf(span), at);
     for (const row of recreated) verifyCur(row, row.key, this.#file);
-    if (recreated.length > pastVisitsMax) span = { from, to: toBinaryKey(recreated.pop()!.key) };
+    if (recreated.length > pastVisitsMax) span = { from, to: this.#codec.decode(recreated.pop()!.key) };
     const deleted = this.#deleted.find({ span, revision: at, descending: false, visits: limit });
     const excess = deleted.rows[deletedMax];
-    const end = excess ? toBinaryKey(excess.key) : deleted.rest?.from;
+    const end = excess ? this.#codec.decode(excess.key) : deleted.rest?.from;
     // With a limit of 1, the first key may be the excess.
     if (end !== undefined) span = { from, to: end === from ? `${from}\0` : end };
-    let count = this.#statements(span).old.get(...boundsOf(span), at)!.live;
+    let count = this.#statements(span).old.get(...this.#boundsOf(span), at)!.live;
     for (const row of [...recreated, ...deleted.rows]) {
-      if (row.main <= at || (span.to !== undefined && toBinaryKey(row.key) >= span.to)) continue;
+      if (row.main <= at || (span.to !== undefined && this.#codec.decode(row.key) >= span.to)) continue;
       const version = this.#past.versionBefore(row.key, row, at);
       if (version && version.version > 0) count++;
     }
@@ -91,12 +94,12 @@ export class CountReader {
   #statements({ to }: KeySpan): SpanStatements {
     return to === undefined ? this.#unbounded : this.#bounded;
   }
-}
 
-/** SQL parameters for a span: its start and, if it has one, its end. */
-function boundsOf({ from, to }: KeySpan): Uint8Array[] {
-  const start = fromBinaryKey(from);
-  return to === undefined ? [start] : [start, fromBinaryKey(to)];
+  /** SQL parameters for a span: its start and, if it has one, its end. */
+  #boundsOf({ from, to }: KeySpan): Uint8Array[] {
+    const start = this.#codec.encode(from);
+    return to === undefined ? [start] : [start, this.#codec.encode(to)];
+  }
 }
 
 function prepare(db: SqliteDatabase, span: string): SpanStatements {

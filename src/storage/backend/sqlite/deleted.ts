@@ -5,10 +5,11 @@
  * Most such reads are only slightly behind, so the latest deletions are kept in memory, and the read's cost does
  * not depend on the number of older tombstones. Reads at earlier revisions search the span in `tombstone`.
  */
-import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
+
 import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "../backend.ts";
 import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
+import { KeyCodec } from "./long-keys.ts";
 import { lastSub, type PastReader, pastVisitsMax } from "./past.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";
@@ -56,6 +57,7 @@ interface WalkStatements {
 export class DeletedReader {
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #transaction: ReadTransaction;
   readonly #past: PastReader;
   readonly #table: KeyTable;
@@ -75,6 +77,7 @@ export class DeletedReader {
   ) {
     this.#db = db;
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#transaction = transaction;
     this.#past = past;
     this.#table = new KeyTable(db, file, "tombstone");
@@ -139,15 +142,15 @@ export class DeletedReader {
     const rows: CurRow[] = [];
     for (const key of keys) {
       // A key without a tombstone is in `cur`: it was re-created, or its deletion is not committed yet.
-      const row = this.#table.verifyAround(fromBinaryKey(key));
+      const row = this.#table.verifyAround(this.#codec.encode(key));
       if (row !== undefined) rows.push(row);
     }
     return { rows, rest };
   }
 
   #findInTable({ span, revision, descending, visits }: DeletedSearch): DeletedPart {
-    const from = fromBinaryKey(span.from);
-    const to = span.to === undefined ? undefined : fromBinaryKey(span.to);
+    const from = this.#codec.encode(span.from);
+    const to = span.to === undefined ? undefined : this.#codec.encode(span.to);
     const walk: SqliteParameter[] = to === undefined ? [from, visits] : [from, to, visits];
     const statements = this.#walkStatements(to !== undefined, descending);
     // A corrupt key can misdirect the initial seek or end the walk early.
@@ -168,7 +171,7 @@ export class DeletedReader {
     }
     if (rows.length === newer && visited < visits) return { rows, rest: undefined };
     const end = rows.length === newer ? last : (rows.at(-1)?.key ?? last);
-    return { rows, rest: spanAfter(span, toBinaryKey(end), descending) };
+    return { rows, rest: spanAfter(span, this.#codec.decode(end), descending) };
   }
 
   #walkStatements(hasEnd: boolean, descending: boolean): WalkStatements {

@@ -1,4 +1,5 @@
 /** Ordered reads of the history, a lease's keys and the metadata buckets. */
+
 import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
@@ -14,19 +15,22 @@ import type {
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
 import { leaseBytes, leaseOf, versionFrom } from "./key-metadata.ts";
+import { decodedLength, KeyCodec } from "./long-keys.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";
 import type { LeasedRow, LogMetadataRow, LogRow, MetaRow } from "./schema.ts";
+import { plainKeyBytesMax } from "./schema.ts";
 import { parseReference, type ValueReader, valueBytesSql } from "./value-file.ts";
 import { outOfOrder, verifyLeased, verifyLogMetadata, verifyMeta, verifyValue } from "./verify-row.ts";
 
 type LogSizeRow = Pick<LogMetadataRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
-  Pick<VersionSize, "keyBytes" | "valueBytes">;
+  Pick<VersionSize, "keyBytes" | "valueBytes"> & { readonly longKey: Uint8Array | null };
 
 const lowestKey = new Uint8Array(0);
 
 export class ListReader {
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
   readonly #values: ValueReader;
@@ -47,10 +51,12 @@ export class ListReader {
   constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader, values: ValueReader) {
     this.#values = values;
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#horizon = horizon;
     this.#past = past;
     this.#history = db.prepare("SELECT * FROM log WHERE seq > +? ORDER BY seq LIMIT +?");
     this.#historySizes = db.prepare(`SELECT seq, main, sub, create_rev, version, lease,
+      iif(length(key) > ${plainKeyBytesMax}, key, NULL) AS longKey,
       length(key) AS keyBytes, ${valueBytesSql} AS valueBytes FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
     this.#leased = db.prepare("SELECT * FROM leased WHERE lease = +? AND key >= +? ORDER BY key LIMIT +?");
     this.#leasedBelow = db.prepare(`SELECT * FROM leased WHERE (lease, key) < (+?, +?)
@@ -87,7 +93,7 @@ export class ListReader {
     this.#readHistory(versions, after, { limit, bytes }, (row): DigestedVersion => {
       if (typeof row.value !== "string") return { ...this.#versionOf(row, false), id: row.seq };
       verifyValue(row, this.#file);
-      const version = versionFrom(row, toBinaryKey(row.key), noBytes, row.prev);
+      const version = versionFrom(row, this.#codec.decode(row.key), noBytes, row.prev);
       return { ...version, id: row.seq, digest: parseReference(row.value) };
     });
     return versions;
@@ -115,7 +121,7 @@ export class ListReader {
       if (row.main > upTo) return;
       const version = versionOf(row);
       versions.push(version);
-      size += row.key.length + version.value.length;
+      size += version.key.length + version.value.length;
       this.#historyEnd = row;
       if (size >= bytes || versions.length >= limit) return;
     }
@@ -125,7 +131,7 @@ export class ListReader {
   }
 
   #versionOf(row: LogRow, isLenient: boolean): Version | CorruptVersion {
-    const key = toBinaryKey(row.key);
+    const key = this.#codec.decode(row.key);
     try {
       verifyValue(row, this.#file);
       return versionFrom(row, key, this.#values.valueOf(row), row.prev);
@@ -154,7 +160,7 @@ export class ListReader {
         createRevision: row.create_rev as Revision,
         version: row.version,
         lease: leaseOf(lease),
-        keyBytes,
+        keyBytes: row.longKey === null ? keyBytes : decodedLength(row.longKey),
         valueBytes,
       });
     }
@@ -177,14 +183,14 @@ export class ListReader {
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
     const keys: BinaryKey[] = [];
     const bytes = leaseBytes(lease);
-    const start = startOf(after);
+    const start = this.#codec.encodeBytes(startOf(after));
     // As in a scan, a corrupt row outside the result can misdirect the search or end it early.
     this.#verifyLeased(this.#leasedBelow.get(bytes, start));
     let last = start;
     for (const row of this.#leased.iterate(bytes, start, limit)) {
       verifyLeased(row, this.#file);
       last = row.key;
-      const key = toBinaryKey(row.key);
+      const key = this.#codec.decode(row.key);
       if (keys.length > 0 && key <= keys[keys.length - 1]!) throw outOfOrder(this.#file, "leased", row.key);
       keys.push(key);
     }

@@ -10,8 +10,10 @@
  *
  * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
  */
+import { toBinaryKey, writeBinaryKey } from "../../../lib/binary-key.ts";
 import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
 import type { RangeTombstone, SealedMemtable } from "../backend.ts";
+import { plainKeyBytesMax } from "./schema.ts";
 import { blocksOf, largeValueBytesMin } from "./value-file.ts";
 
 const headerFloats = 9;
@@ -65,7 +67,7 @@ export function encodeMemtable(
       words[word + 3] = Number(BigInt.asUintN(32, lease));
       words[word + 4] = Number(BigInt.asUintN(32, lease >> 32n));
     }
-    at = writeString(bytes, at, key);
+    at = writeBinaryKey(bytes, at, key);
     bytes.set(value, at);
     at += value.length;
   }
@@ -76,11 +78,11 @@ export function encodeMemtable(
     words[word + 2] = value?.length ?? 0;
     words[word + 3] = value === undefined ? 1 : 0;
     word += changeWords;
-    at = writeString(bytes, writeString(bytes, at, bucket), key);
+    at = writeBinaryKey(bytes, writeBinaryKey(bytes, at, bucket), key);
     if (value) bytes.set(value, at);
     at += value?.length ?? 0;
   }
-  writeString(bytes, at, ranges);
+  writeBinaryKey(bytes, at, ranges);
   return buffer;
 }
 
@@ -90,12 +92,6 @@ function encodeRanges(ranges: readonly RangeTombstone[]): string {
 
 function decodeRanges(text: string): RangeTombstone[] {
   return JSON.parse(text, (field, value) => (field === "lease" ? BigInt(value) : value));
-}
-
-/** Writes a binary string (a key or an ASCII bucket name) and returns the offset after it. */
-function writeString(bytes: Uint8Array, at: number, text: string): number {
-  for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
-  return at + text.length;
 }
 
 /**
@@ -122,6 +118,8 @@ export class MemtableReader {
   /** The offset of each row's key. */
   readonly #keyAt: Uint32Array;
   #changesAt: number;
+  /** The stored forms of long keys, by row. */
+  readonly #storedKeys = new Map<number, Uint8Array>();
 
   constructor(buffer: ArrayBufferLike) {
     this.#floats = new Float64Array(buffer);
@@ -173,8 +171,18 @@ export class MemtableReader {
     return this.#word(row, 0);
   }
 
+  /** Makes `key` and `keyText` return stored keys. `store` is called for each long key. */
+  storeLongKeys(store: (key: Uint8Array, row: number) => Uint8Array): void {
+    for (let row = 0; row < this.rowCount; row++) {
+      if (this.#word(row, 1) > plainKeyBytesMax) this.#storedKeys.set(row, store(this.key(row), row));
+    }
+  }
+
   /** The key as a binary string, for sorting and comparison. */
   keyText(row: number): string {
+    const stored = this.#storedKeys.get(row);
+    if (stored !== undefined) return toBinaryKey(stored);
+
     const at = this.#keyAt[row]!;
     return this.#bytes.toString("latin1", at, at + this.#word(row, 1));
   }
@@ -182,7 +190,7 @@ export class MemtableReader {
   /** Returns a view into the buffer, not a copy. */
   key(row: number): Uint8Array {
     const at = this.#keyAt[row]!;
-    return this.#bytes.subarray(at, at + this.#word(row, 1));
+    return this.#storedKeys.get(row) ?? this.#bytes.subarray(at, at + this.#word(row, 1));
   }
 
   /** Returns a view into the buffer, not a copy. */

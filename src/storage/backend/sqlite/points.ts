@@ -1,5 +1,5 @@
 /** Single-key reads. */
-import { fromBinaryKey } from "../../../lib/binary-key.ts";
+
 import { noBytes } from "../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { BinaryKey, KeyMetadata, Version } from "../backend.ts";
@@ -8,6 +8,7 @@ import type { Horizon } from "./horizon.ts";
 import { metadataFrom, versionFrom } from "./key-metadata.ts";
 import { KeyTable } from "./key-tables.ts";
 import type { KnownKeys } from "./known-keys.ts";
+import { KeyCodec } from "./long-keys.ts";
 import type { PastReader } from "./past.ts";
 import { type CurRow, type LogRow, tableOf } from "./schema.ts";
 import type { ValueReader } from "./value-file.ts";
@@ -37,6 +38,7 @@ export function verifyJoined(row: LogRow, file: string): void {
 
 export class PointReader {
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
   readonly #keys: KnownKeys;
@@ -55,6 +57,7 @@ export class PointReader {
   ) {
     this.#values = values;
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#horizon = horizon;
     this.#past = past;
     this.#keys = keys;
@@ -64,7 +67,7 @@ export class PointReader {
   }
 
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
-    const bytes = fromBinaryKey(key);
+    const bytes = this.#codec.encode(key);
     if (this.#keys.isMissing(bytes)) return undefined;
     const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
     if (!row) return undefined;
@@ -79,7 +82,7 @@ export class PointReader {
   }
 
   versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {
-    const bytes = fromBinaryKey(key);
+    const bytes = this.#codec.encode(key);
     const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
     if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
     if (this.#keys.isMissing(bytes)) return undefined;

@@ -5,8 +5,15 @@
  */
 import type { SqliteDatabase, SqliteValue } from "../../../lib/runtime/sqlite.ts";
 import { valueChecksum } from "./checksums.ts";
-import type { CurRow, LogRow, MetaRow } from "./schema.ts";
-import { outOfOrder, verifyCur, verifyLeased, verifyLogMetadata, verifyMeta } from "./verify-row.ts";
+import type { CurRow, KeyPartRow, LogRow, MetaRow } from "./schema.ts";
+import {
+  outOfOrder,
+  verifyCur,
+  verifyKeyPart,
+  verifyLeased,
+  verifyLogMetadata,
+  verifyMeta,
+} from "./verify-row.ts";
 
 export interface RepackOptions {
   readonly pageSize: number;
@@ -31,6 +38,8 @@ const verifiers: Record<string, (row: never, file: string) => void> = {
   tombstone: (row: CurRow, file) => verifyCur(row, row.key, file, "tombstone"),
   leased: verifyLeased,
   milestone: () => {},
+  stem: (row: KeyPartRow, file) => verifyKeyPart(row, file, "stem"),
+  tail: (row: KeyPartRow, file) => verifyKeyPart(row, file, "tail"),
   meta: (row: MetaRow & { bucket: string }, file) => verifyMeta(row, row.bucket, file),
 };
 
@@ -47,8 +56,9 @@ export function* repackWindows(
   for (const [table, verify] of Object.entries(verifiers)) {
     const { columns, keyColumns, select, remove, insert } = prepare(db, table);
     const keyOf = (row: Row) => keyColumns.map((column) => row[column]!);
+    const hasRowid = table === "log" || table === "tail";
     // A longer row may end in an overflow page, whose unused part `PageFile.erase` cannot locate.
-    const localBytesMax = table === "log" ? pageSize - 100 : pageSize / 5;
+    const localBytesMax = hasRowid ? pageSize - 100 : pageSize / 5;
     // In SQLite's order, a number precedes every text and blob.
     let after: SqliteValue[] | undefined = keyColumns.map(() => -1);
     const repackWindow = () => {

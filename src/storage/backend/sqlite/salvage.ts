@@ -19,6 +19,7 @@ import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { versionFrom } from "./key-metadata.ts";
+import { KeyCodec } from "./long-keys.ts";
 import {
   type CurRow,
   fileName,
@@ -52,7 +53,7 @@ export interface Salvaged {
   readonly placeholders: readonly Version[];
   /** Whether any version is missing from the copy or is a placeholder. */
   readonly hasLostVersions: boolean;
-  /** Describes rows that were lost in both `log` and `cur`, so that their keys are unknown. */
+  /** Describes rows whose keys are unknown: they were lost in both `log` and `cur`, or a part of a long key was. */
   readonly unidentified: readonly string[];
   readonly incompleteBuckets: readonly string[];
 }
@@ -61,6 +62,7 @@ export class Salvage {
   readonly position: BackendPosition;
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #state: State;
   readonly #values: ValueReader;
   /** Replacements for corrupt values, by seq. */
@@ -73,6 +75,7 @@ export class Salvage {
     pragmaValue(db, "cell_size_check = OFF");
     this.#db = db;
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#values = new ValueReader(file);
     this.#state = readState(db, file);
     this.position = toPosition(this.#state);
@@ -117,6 +120,7 @@ export class Salvage {
         found.rowCount,
         found.valueCount,
         found.unconfirmed.size,
+        found.undecodable.size,
         found.isIndexIntact,
       ].join(),
     );
@@ -124,37 +128,46 @@ export class Salvage {
       found;
     if (found.corruptValues.size > 0)
       await options.findValues?.((key, value) => {
-        for (const row of found.corruptValues.get(toBinaryKey(key)) ?? [])
+        const stored = this.#attempt(() => this.#codec.encodeBytes(key));
+        if (stored === undefined) return;
+        for (const row of found.corruptValues.get(toBinaryKey(stored)) ?? [])
           if (isValueOf(row, value)) this.#found.set(row.seq, Uint8Array.from(value));
       });
     const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
     const placeholders: Version[] = [];
+    const withoutKey: number[] = [];
     const empty = toPosition(emptyState);
     let versions: Version[] = [];
     let sizeBytes = 0;
     let [copied, values] = [0, 0];
     for (const { row, value } of this.#merged(replacements)) {
+      copied++;
+      if (value !== undefined) values++;
+      const storedKey = toBinaryKey(row.key);
+      if (found.undecodable.has(storedKey)) {
+        withoutKey.push(row.seq);
+        continue;
+      }
+
       const last = versions.at(-1);
       if (last !== undefined && sizeBytes >= memtableBytes && last.modRevision < row.main) {
         await target.write({ ...empty, meta: [], versions, revision: last.modRevision, isImport: true });
         [versions, sizeBytes] = [[], 0];
       }
-      const version = versionFrom(row, toBinaryKey(row.key), value ?? noBytes);
+      const version = versionFrom(row, this.#codec.decode(row.key), value ?? noBytes);
       // If the key's row in `cur` is lost too, a lost row of `log` may have superseded this version.
-      const mayBeStale = unconfirmed.get(version.key) === row.seq && row.seq < lastUnexplained;
+      const mayBeStale = unconfirmed.get(storedKey) === row.seq && row.seq < lastUnexplained;
       if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
       versions.push(version);
-      copied++;
-      if (value !== undefined) values++;
-      sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
+      sizeBytes += version.key.length + version.value.length + rowOverheadBytes;
     }
     if (copied !== found.rowCount || values !== found.valueCount + this.#found.size)
       throw new Error(`${this.#file} returned different rows when read again: check the disk and try again`);
     await target.write({ ...this.position, versions, meta, isImport: true });
     return {
       placeholders: placeholders.map((version) => ({ ...version, value: noBytes })),
-      hasLostVersions: hasLostRows || placeholders.length > 0,
-      unidentified: isIndexIntact ? [] : this.#describe(unexplained),
+      hasLostVersions: hasLostRows || placeholders.length > 0 || withoutKey.length > 0,
+      unidentified: this.#describe(isIndexIntact ? withoutKey : [...unexplained, ...withoutKey]),
       incompleteBuckets,
     };
   }
@@ -166,11 +179,16 @@ export class Salvage {
     const lost = new Set<number>();
     const superseded = new Set<number>();
     const corruptValues = new Map<BinaryKey, LogRow[]>();
+    const undecodable = new Set<BinaryKey>();
+    const checkKey = ({ key }: CurRow) => {
+      if (this.#attempt(() => this.#codec.decode(key)) === undefined) undecodable.add(toBinaryKey(key));
+    };
     let [intactRows, intactValues] = [0, 0];
     const logRows = this.#logRows((seq) => lost.add(seq));
     for await (const row of iterateYielding(logRows, systemClock)) {
       const key = toBinaryKey(row.key);
       unconfirmed.set(key, row.seq);
+      checkKey(row);
       intactRows++;
       if (this.#intactValue(row, row.head_check)) intactValues++;
       else corruptValues.set(key, [...(corruptValues.get(key) ?? []), row]);
@@ -187,6 +205,7 @@ export class Salvage {
         const key = toBinaryKey(row.key);
         const latest = unconfirmed.get(key) ?? 0;
         if (row.seq > latest) replacements.push(row);
+        if (latest === 0) checkKey(row);
         unconfirmed.delete(key);
       }
     }
@@ -196,6 +215,7 @@ export class Salvage {
       rowCount: intactRows + replacements.length,
       valueCount: intactValues + replacements.filter((row) => this.#recover(row).value).length,
       corruptValues,
+      undecodable,
       unconfirmed,
       isIndexIntact: isIndexIntact && unconfirmed.size === 0,
       unexplained: [...lost].filter((seq) => !superseded.has(seq)),

@@ -1,5 +1,5 @@
 /** Range scans. */
-import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
+
 import { noBytes } from "../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import {
@@ -14,6 +14,7 @@ import {
 import type { DeletedReader } from "./deleted.ts";
 import { versionFrom } from "./key-metadata.ts";
 import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
+import { KeyCodec } from "./long-keys.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import { joined, verifyJoined } from "./points.ts";
 import type { CurRow, LogRow } from "./schema.ts";
@@ -37,6 +38,7 @@ interface VisitedPart {
 export class ScanReader {
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #codec: KeyCodec;
   readonly #cur: KeyTable;
   readonly #past: PastReader;
   readonly #values: ValueReader;
@@ -54,6 +56,7 @@ export class ScanReader {
     this.#values = values;
     this.#db = db;
     this.#file = file;
+    this.#codec = new KeyCodec(db, file);
     this.#cur = new KeyTable(db, file, "cur");
     this.#past = past;
     this.#deleted = deleted;
@@ -103,8 +106,8 @@ export class ScanReader {
   #visitLive(span: KeySpan, options: ScanPartOptions): VisitedPart {
     const { atRevision, limit, visits = visitsDefault, descending = false, keysOnly = false } = options;
     const { bytes = Number.POSITIVE_INFINITY } = options;
-    const from = fromBinaryKey(span.from);
-    const to = span.to === undefined ? undefined : fromBinaryKey(span.to);
+    const from = this.#codec.encode(span.from);
+    const to = span.to === undefined ? undefined : this.#codec.encode(span.to);
     // A corrupt key can misdirect the initial seek or end the walk early.
     const start = descending ? to : from;
     if (start) this.#cur.verifyAround(start);
@@ -121,6 +124,7 @@ export class ScanReader {
       const key = this.#inOrder(last, descending, keys);
       if (row.main > atRevision) {
         past++;
+        size += key.length;
         keys.push({ key, newer: row });
       } else {
         const value = keysOnly ? noBytes : this.#valueOf(row, options);
@@ -153,7 +157,7 @@ export class ScanReader {
       ({ key }) => rest === undefined || (descending ? key >= rest.to! : key < rest.from),
     );
     for (const row of rows) {
-      if (row.main > atRevision) keys.push({ key: toBinaryKey(row.key), newer: row });
+      if (row.main > atRevision) keys.push({ key: this.#codec.decode(row.key), newer: row });
     }
     keys.sort((a, b) => (a.key < b.key === descending ? 1 : -1));
     if (rest === undefined) return { keys, rest: live.rest };
@@ -164,7 +168,7 @@ export class ScanReader {
    * Converts the key and checks its order. A misplaced page or a wrong cell count shows up as repeated keys.
    */
   #inOrder(bytes: Uint8Array, descending: boolean, keys: readonly VisitedKey[]): BinaryKey {
-    const key = toBinaryKey(bytes);
+    const key = this.#codec.decode(bytes);
     const before = keys.length > 0 ? keys[keys.length - 1]!.key : undefined;
     if (before === undefined || (descending ? key < before : key > before)) return key;
     throw outOfOrder(this.#file, "cur", bytes);

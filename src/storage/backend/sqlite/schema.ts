@@ -7,6 +7,8 @@
  * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these rows.
  * leased     keys attached to a lease. A table, because index rows have no checksum.
  * milestone  every 8th version of a key, so that historical reads need not follow all `prev` links.
+ * stem       the start of the stored form of long keys, and the number of its row in `tail` (long-keys.ts).
+ * tail       the remainder of the first key that had a stem. It is not part of an index, so no search reads it.
  * meta       the durable rows of other modules.
  * state      one row: the position, written in the same transaction as the data.
  *
@@ -22,9 +24,12 @@
 /** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
 /** PRAGMA user_version. Any other format is rejected. */
-export const schemaVersion = 5;
+export const schemaVersion = 6;
 export const isEarlierFormat = (version: number): boolean => version > 0 && version < schemaVersion;
 export const fileName = "store.db";
+
+/** Keys up to this length are stored as they are. */
+export const plainKeyBytesMax = 256;
 
 /** A version whose `chain` is a positive multiple of this has a row in `milestone`. */
 export const milestoneEvery = 8;
@@ -57,6 +62,8 @@ export const schema: readonly string[] = [
   `CREATE TABLE leased (
     lease BLOB NOT NULL, key BLOB NOT NULL, row_check INTEGER NOT NULL, PRIMARY KEY (lease, key)) WITHOUT ROWID`,
   "CREATE TABLE milestone (key BLOB NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (key, seq)) WITHOUT ROWID",
+  "CREATE TABLE stem (key BLOB PRIMARY KEY, seq INTEGER NOT NULL, row_check INTEGER NOT NULL) WITHOUT ROWID",
+  "CREATE TABLE tail (seq INTEGER PRIMARY KEY, row_check INTEGER NOT NULL, key BLOB NOT NULL)",
   `CREATE TABLE meta (
     bucket TEXT NOT NULL, key BLOB NOT NULL, value BLOB NOT NULL, row_check INTEGER NOT NULL,
     PRIMARY KEY (bucket, key)) WITHOUT ROWID`,
@@ -68,6 +75,7 @@ export const schema: readonly string[] = [
 
 /** The columns of a key's metadata, in `log` and in `cur`. */
 export interface KeyMetadataRow {
+  /** The stored key. `KeyCodec` converts it. */
   readonly key: Uint8Array;
   readonly version: number;
   readonly main: number;
@@ -110,6 +118,13 @@ export interface StateRow {
 export interface LeasedRow {
   readonly lease: Uint8Array;
   readonly key: Uint8Array;
+  readonly row_check: number;
+}
+
+/** A row of `stem` or `tail`. */
+export interface KeyPartRow {
+  readonly key: Uint8Array;
+  readonly seq: number;
   readonly row_check: number;
 }
 

@@ -1,9 +1,17 @@
 /** Checksum verification, applied to every row before it is used. */
 import type { SqliteValue } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, leasedChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
+import {
+  curRow,
+  keyPartChecksum,
+  leasedChecksum,
+  metadataChecksum,
+  metaRowChecksum,
+  valueChecksum,
+} from "./checksums.ts";
 import {
   type CurRow,
+  type KeyPartRow,
   type KeyTableName,
   type LeasedRow,
   type LogMetadataRow,
@@ -70,6 +78,16 @@ export function verifyValue(
 export function verifyLeased(row: LeasedRow, file: string): void {
   if (leasedChecksum(row.lease, row.key) !== row.row_check) {
     throw new BackendCorruptError(file, `row of leased, key ${keyName(row.key)}`, "a row fails its checksum");
+  }
+}
+
+export function verifyKeyPart(row: KeyPartRow, file: string, table: "stem" | "tail"): void {
+  if (keyPartChecksum(row.key, row.seq) !== row.row_check) {
+    throw new BackendCorruptError(
+      file,
+      `row ${row.seq} of ${table}`,
+      "a part of a long key fails its checksum",
+    );
   }
 }
 

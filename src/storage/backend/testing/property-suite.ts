@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import type { LeaseId } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { shareOf } from "../../../lib/testing/share.ts";
-import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
+import { type Backend, type BinaryKey, type KeySpan, sizeOfVersion, type Version } from "../backend.ts";
 import { type ContractSubject, countAll, plain, rev } from "./contract-subject.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
@@ -54,6 +54,13 @@ class Run {
     this.#random = new Prng(seed);
     const count = this.#random.pick([3, 20, 200]);
     this.#keys = Array.from({ length: count }, () => this.#randomKey());
+    if (seed % 2 === 1) this.#keys = this.#keys.map((key) => this.#lengthen(key));
+  }
+
+  /** Repeats each byte, so that keys share long prefixes, and end or differ around the lengths at which a backend splits them. */
+  #lengthen(key: BinaryKey): BinaryKey {
+    const runs = [...key].map((byte) => byte.repeat(this.#random.pick([1, 1, 31, 32, 33, 500])));
+    return "k".repeat(this.#random.pick([0, 255, 256, 1000])) + runs.join("");
   }
 
   /** Short keys from a small alphabet, so that some are prefixes of others. */
@@ -181,6 +188,7 @@ class Run {
     const history = model.history(after).filter((version) => version.modRevision <= written);
     const versions = backend.history(after, 1e6, Number.POSITIVE_INFINITY);
     assert.deepEqual(versions.map(plain), history);
+    assert.deepEqual(backend.historySizes(after, 1e6), history.map(sizeOfVersion));
     for (const { key, modRevision, link } of versions.slice(0, 20)) {
       const at = rev(modRevision - 1);
       if (at < after.revision) continue;
