@@ -25,7 +25,7 @@ db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA wal_auto
 const randomKeys = () => Array.from({ length: 10_000 }, () => randomBytes(22)).sort(Buffer.compare);
 const memtables = Array.from({ length: 60 }, randomKeys);
 const insertLog = db.prepare("INSERT INTO log VALUES (?1, ?1, 0, ?1, 1, NULL, 0, 0, ?2, ?2, ?3, ?4)");
-const insertCur = db.prepare("INSERT INTO cur VALUES (?3, 1, ?1, 0, ?1, NULL, ?1, 0, ?2)");
+const insertCur = db.prepare("INSERT INTO cur VALUES (?3, 1, ?1, 0, ?1, NULL, ?1, 0, ?2, NULL)");
 const value = randomBytes(256);
 let seq = 0;
 function write(keys: readonly Uint8Array[]): void {

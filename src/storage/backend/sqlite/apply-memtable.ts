@@ -17,11 +17,12 @@ import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts"
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
+import { lineageAfter } from "./lineage.ts";
 import { StemWriter } from "./long-keys.ts";
 import type { MemtableReader } from "./memtable-buffer.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { RangeRemover } from "./range-remover.ts";
-import { isMilestone, tableOf } from "./schema.ts";
+import { isMilestone, type Lineage, tableOf } from "./schema.ts";
 import type { State } from "./state.ts";
 import { largeValueBytesMin } from "./value-file.ts";
 import type { ValueWriter } from "./value-writer.ts";
@@ -40,7 +41,6 @@ export class MemtableWriter {
   readonly #ranges: RangeRemover;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
-  readonly #insertMilestone: SqliteStatement;
   readonly #meta: MetaWriter;
   readonly #values: ValueWriter;
 
@@ -61,7 +61,6 @@ export class MemtableWriter {
     this.#ranges = new RangeRemover(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
-    this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
     this.#meta = meta;
     this.#values = values;
   }
@@ -130,17 +129,20 @@ export class MemtableWriter {
   #applyRange(range: RangeTombstone, firstSeq: number): void {
     const first = this.#stems.codec.encode(range.firstKey);
     const last = this.#stems.codec.encode(range.lastKey);
-    const { modRevision: main, sub } = range;
-    const metadata = { seq: firstSeq, main, sub, create_rev: 0, version: 0, lease: null, chain: 0 };
+    const main = range.modRevision;
+    let seq = firstSeq;
+    let { sub } = range;
     for (const rows of this.#ranges.remove(range, first, last)) {
-      for (const { key, seq: prev, chain } of rows) {
-        metadata.chain = chain + 1;
-        if (isMilestone(metadata.chain)) this.#insertMilestone.run(key, metadata.seq);
+      for (const previous of rows) {
+        const { key } = previous;
+        const { chain, older } = lineageAfter(previous, seq);
+        const metadata = { seq, main, sub, create_rev: 0, version: 0, lease: null, chain, older };
+        if (isMilestone(chain)) this.#keyTables.addMilestone(key, metadata);
         this.#keyTables.store(key, metadata, undefined);
         this.#keys.add(key);
-        this.#insertVersion(key, noBytes, metadata, prev);
-        metadata.seq++;
-        metadata.sub++;
+        this.#insertVersion(key, noBytes, metadata, previous.seq);
+        seq++;
+        sub++;
       }
     }
   }
@@ -168,16 +170,14 @@ export class MemtableWriter {
     rows.reverse();
     const key = memtable.key(lastRow);
     const previous = this.#stored(work, text, key, memtable.version(rows[0]!) === 1);
-    let previousSeq = previous?.seq ?? 0;
-    let position = previous === undefined ? 0 : previous.chain + 1;
+    let lineage: Lineage | undefined = previous;
     for (const row of rows) {
-      prev[row] = previousSeq;
-      chain[row] = position;
-      previousSeq = firstSeq + row;
-      if (isMilestone(position)) this.#insertMilestone.run(key, previousSeq);
-      position++;
+      prev[row] = lineage?.seq ?? 0;
+      lineage = lineageAfter(lineage, firstSeq + row);
+      chain[row] = lineage.chain;
+      if (isMilestone(lineage.chain)) this.#keyTables.addMilestone(key, lineage);
     }
-    const metadata = metadataOf(memtable, lastRow, firstSeq + lastRow, position - 1);
+    const metadata = metadataOf(memtable, lastRow, lineage!);
     const storedIn = previous && tableOf(previous.version);
     // Storing a live key fails if the key is live already, but storing a tombstone would not.
     if (metadata.version === 0 && storedIn !== "cur" && this.#keyTables.cur.get(key))
@@ -222,7 +222,8 @@ export class MemtableWriter {
   }
 
   #appendLog(memtable: MemtableReader, row: number, seq: number, { prev, chain }: Link): void {
-    this.#insertVersion(memtable.key(row), memtable.value(row), metadataOf(memtable, row, seq, chain), prev);
+    const metadata = metadataOf(memtable, row, { seq, chain, older: null });
+    this.#insertVersion(memtable.key(row), memtable.value(row), metadata, prev);
   }
 
   #insertVersion(
@@ -266,7 +267,7 @@ interface Work {
   nextTombstone: string | null;
 }
 
-function metadataOf(memtable: MemtableReader, row: number, seq: number, chain: number) {
+function metadataOf(memtable: MemtableReader, row: number, { seq, chain, older }: Lineage) {
   return {
     seq,
     main: memtable.main(row),
@@ -275,6 +276,7 @@ function metadataOf(memtable: MemtableReader, row: number, seq: number, chain: n
     version: memtable.version(row),
     lease: memtable.lease(row),
     chain,
+    older,
   };
 }
 

@@ -20,7 +20,7 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
     sql: "DELETE FROM milestone WHERE seq = (SELECT max(seq) FROM milestone)",
     finds: /its milestone is missing/,
   },
-  { sql: "INSERT INTO milestone VALUES (x'00', 7)", finds: /milestone: \d+ rows, \d+ expected/ },
+  { sql: "INSERT INTO milestone VALUES (x'00', 7, 8, x'01', 0)", finds: /milestone: \d+ rows, \d+ expected/ },
   {
     sql: "DELETE FROM leased WHERE key = (SELECT min(key) FROM leased)",
     finds: /leased: \d+ rows, \d+ expected/,
@@ -53,6 +53,8 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
     sql: "UPDATE cur SET seq = seq - 1 WHERE key = (SELECT min(key) FROM cur)",
     finds: /differs from log row/,
   },
+  { sql: "UPDATE cur SET older = x'01'", finds: /cur .* fails its checksum/ },
+  { sql: "UPDATE milestone SET older = x'01'", finds: /milestone .* fails its checksum/ },
   { sql: "UPDATE state SET revision = revision - 1", finds: /state row fails its checksum/ },
   { sql: "UPDATE meta SET value = x'00'", finds: /meta lease .* fails its checksum/ },
   { sql: "DELETE FROM state", finds: /state row is missing/ },

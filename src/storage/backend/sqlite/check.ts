@@ -12,11 +12,12 @@ import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { ValueFileCheck } from "./check-values.ts";
 import {
-  curRow,
+  curChecksum,
   keyPartChecksum,
   leasedChecksum,
   metadataChecksum,
   metaRowChecksum,
+  milestoneChecksum,
   valueChecksum,
 } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
@@ -24,6 +25,7 @@ import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.
 import { isCorrupt, toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { headerProblems } from "./header.ts";
+import { seqsOf } from "./lineage.ts";
 import { KeyCodec } from "./long-keys.ts";
 import type { WorkerStart } from "./protocol.ts";
 import {
@@ -34,9 +36,11 @@ import {
   type KeyPartRow,
   type KeyTableName,
   type LeasedRow,
+  type Lineage,
   type LogMetadataRow,
   type LogRow,
   type MetaRow,
+  type MilestoneRow,
   tableOf,
 } from "./schema.ts";
 import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
@@ -351,11 +355,11 @@ class StoreCheck {
       // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `${table} ${keyName(row.key)}`;
-      if (metadataChecksum(row, curRow, row.key) !== row.head_check)
-        this.#corruptMetadata(`${name}: fails its checksum`);
+      if (curChecksum(row, row.key) !== row.head_check) this.#corruptMetadata(`${name}: fails its checksum`);
       else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
       else if (unlessCorrupt(() => codec.decode(row.key)) === undefined)
         this.#report(`${name}: a part of the key is missing or corrupt`);
+      else this.#checkLineage(name, row);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
@@ -384,8 +388,25 @@ class StoreCheck {
     for (const { key } of both.iterate()) this.#report(`tombstone ${keyName(key)}: the key is also live`);
   }
 
+  /** Compares `older` with the links in `log`, as far as compaction has left them. */
+  #checkLineage(name: string, lineage: Lineage): void {
+    const seqs = seqsOf(lineage);
+    for (let at = 1; at < seqs.length; at++) {
+      const successor = this.#logMetadata.get(seqs[at - 1]!);
+      if (!successor) return;
+      if (successor.prev !== seqs[at])
+        this.#report(`${name}: differs from the link in log row ${successor.seq}`);
+    }
+  }
+
   #checkMilestones(): void {
-    const stored = this.#db.prepare<{ n: number }>("SELECT count(*) AS n FROM milestone").get()!.n;
+    let stored = 0;
+    for (const row of this.#db.prepare<MilestoneRow>("SELECT * FROM milestone").iterate()) {
+      stored++;
+      const name = `milestone ${keyName(row.key)}`;
+      if (milestoneChecksum(row, row.key) === row.row_check) this.#checkLineage(name, row);
+      else this.#corruptMetadata(`${name}: fails its checksum`);
+    }
     if (stored !== this.#milestones) this.#report(`milestone: ${stored} rows, ${this.#milestones} expected`);
   }
 

@@ -9,7 +9,7 @@ import { endianness } from "node:os";
 import { assert } from "../../../lib/assert.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";
-import type { StateRow } from "./schema.ts";
+import type { CurRow, Lineage, StateRow } from "./schema.ts";
 
 assert(endianness() === "LE", "checksums require a little-endian host");
 
@@ -26,7 +26,7 @@ const numbers = new Float64Array(scratch.buffer, 0, numbersCount + 1);
 const prefixes: Uint8Array[] = [];
 
 /** Replaces `prev` in the checksum of a `cur` row, to distinguish it from a `log` row. */
-export const curRow = -1;
+const curRow = -1;
 
 /** Never equals a stored checksum. Returned when corruption has changed a column's type. */
 export const noChecksum = Number.NaN;
@@ -65,6 +65,20 @@ export function metadataChecksum(
   if (length > keyLengthMax) return crc32(key, crc32(scratchPrefix(0))) | 0;
   scratch.set(key, keyOffset);
   return crc32(scratchPrefix(length)) | 0;
+}
+
+/** Returns the checksum of a row of `cur` or `tombstone`. */
+export function curChecksum(row: Omit<CurRow, "key" | "head_check">, key: Uint8Array): number {
+  const checksum = metadataChecksum(row, curRow, key);
+  const { older } = row;
+  if (older === null || Number.isNaN(checksum)) return checksum;
+  // An empty blob would have the checksum of NULL.
+  if (!(older instanceof Uint8Array) || older.length === 0) return noChecksum;
+  return crc32(older, checksum >>> 0) | 0;
+}
+
+export function milestoneChecksum({ seq, chain, older }: Lineage, key: Uint8Array): number {
+  return curChecksum({ version: 0, main: 0, sub: 0, create_rev: 0, lease: null, seq, chain, older }, key);
 }
 
 function scratchPrefix(keyLength: number): Uint8Array {

@@ -7,22 +7,24 @@
  * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
  * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
  */
+
 import { assert } from "../../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leasedChecksum } from "./checksums.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { KeyTableWriter } from "./key-tables.ts";
+import { lineageAfter } from "./lineage.ts";
 import type { MemtableReader } from "./memtable-buffer.ts";
-import { isMilestone, type KeyTableName, tableOf } from "./schema.ts";
+import { isMilestone, type KeyTableName, type Lineage, tableOf } from "./schema.ts";
 import { keyName } from "./verify-row.ts";
 
 /** Maximum number of keys with buffered metadata. */
 export const defaultKeysMax = 2 ** 18;
 /** Maximum total size of the buffered keys. */
 const keyBytesMax = 32 * 1024 * 1024;
-/** Maximum number of buffered milestones. */
-const milestonesMax = 2 ** 17;
+/** Maximum number of buffered milestones and keys with older versions. */
+const lineagesMax = 2 ** 17;
 /** Size of the Bloom filter; sufficient for 10,000,000 keys. */
 const filterBytes = 16 * 1024 * 1024;
 /** Keys written between pauses. */
@@ -37,25 +39,24 @@ export interface Link {
   readonly chain: number;
 }
 
-const noLink: Link = { prev: 0, chain: 0 };
-
 export class ImportWriter {
   readonly #file: string;
   readonly #keysMax: number;
   readonly #keyTables: KeyTableWriter;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
-  readonly #insertMilestone: SqliteStatement;
   /** Maps each key to the row of `#numbers` that holds its latest metadata. */
   readonly #slots = new Map<string, number>();
   readonly #numbers: Float64Array;
   /** The lease of each key that has one, by slot. */
   readonly #leases = new Map<number, Uint8Array>();
+  /** The column `older` of each key that has one, by slot. */
+  readonly #older = new Map<number, Uint8Array>();
   /** The leases of rows in `cur` that are about to be replaced, by slot. */
   readonly #replaced = new Map<number, Uint8Array>();
   /** The table that has earlier metadata of the key, by slot. */
   #storedIn: (KeyTableName | undefined)[] = [];
-  #milestones: { readonly key: string; readonly seq: number }[] = [];
+  #milestones: { readonly key: string; readonly lineage: Lineage }[] = [];
   #keyBytes = 0;
   /** Bloom filter of the keys in `cur`; undefined until the first flush. */
   #known: KeyFilter | undefined;
@@ -67,12 +68,12 @@ export class ImportWriter {
     this.#keyTables = new KeyTableWriter(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
-    this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
   }
 
   /** Whether `flush` must be called before the next `add`. */
   get isFull(): boolean {
-    const isLong = this.#keyBytes >= keyBytesMax || this.#milestones.length >= milestonesMax;
+    const lineages = this.#milestones.length + this.#older.size;
+    const isLong = this.#keyBytes >= keyBytesMax || lineages >= lineagesMax;
     return isLong || this.#slots.size >= this.#keysMax;
   }
 
@@ -80,30 +81,36 @@ export class ImportWriter {
   add(memtable: MemtableReader, row: number, seq: number): Link {
     const key = memtable.keyText(row);
     let slot = this.#slots.get(key);
-    let link: Link;
+    let previous: Lineage | undefined;
     if (slot === undefined) {
       slot = this.#slots.size;
       assert(slot < this.#keysMax, "sqlite: the import buffer is full");
       this.#storedIn.push(undefined);
-      link = this.#known === undefined ? noLink : this.#stored(this.#known, memtable.key(row), slot);
+      previous = this.#known && this.#stored(this.#known, memtable.key(row), slot);
       this.#slots.set(key, slot);
       this.#keyBytes += key.length;
     } else {
       const at = slot * columns;
-      link = { prev: this.#numbers[at + seqAt]!, chain: this.#numbers[at + chainAt]! + 1 };
+      previous = {
+        seq: this.#numbers[at + seqAt]!,
+        chain: this.#numbers[at + chainAt]!,
+        older: this.#older.get(slot) ?? null,
+      };
     }
+    const lineage = lineageAfter(previous, seq);
+    if (lineage.older !== null) this.#older.set(slot, lineage.older);
     const at = slot * columns;
     this.#numbers[at + mainAt] = memtable.main(row);
     this.#numbers[at + createAt] = memtable.createRevision(row);
     this.#numbers[at + versionAt] = memtable.version(row);
     this.#numbers[at + subAt] = memtable.sub(row);
     this.#numbers[at + seqAt] = seq;
-    this.#numbers[at + chainAt] = link.chain;
+    this.#numbers[at + chainAt] = lineage.chain;
     const lease = memtable.lease(row);
     if (lease !== null) this.#leases.set(slot, lease);
     else this.#leases.delete(slot);
-    if (isMilestone(link.chain)) this.#milestones.push({ key, seq });
-    return link;
+    if (isMilestone(lineage.chain)) this.#milestones.push({ key, lineage });
+    return { prev: previous?.seq ?? 0, chain: lineage.chain };
   }
 
   /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
@@ -127,25 +134,27 @@ export class ImportWriter {
       pause();
       left = keysPerPause;
     }
-    this.#milestones.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.seq - b.seq));
-    for (const { key, seq } of this.#milestones) this.#insertMilestone.run(Buffer.from(key, "latin1"), seq);
+    this.#milestones.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.lineage.seq - b.lineage.seq));
+    for (const { key, lineage } of this.#milestones)
+      this.#keyTables.addMilestone(Buffer.from(key, "latin1"), lineage);
     this.#milestones = [];
     this.#slots.clear();
     this.#leases.clear();
+    this.#older.clear();
     this.#replaced.clear();
     this.#storedIn = [];
     this.#keyBytes = 0;
   }
 
-  /** Looks up the link for a key that is not buffered. */
-  #stored(known: KeyFilter, key: Uint8Array, slot: number): Link {
+  /** Looks up the latest version of a key that is not buffered. */
+  #stored(known: KeyFilter, key: Uint8Array, slot: number): Lineage | undefined {
     const row = known.mayHave(key)
       ? (this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key))
       : undefined;
-    if (!row) return noLink;
+    if (!row) return undefined;
     this.#storedIn[slot] = tableOf(row.version);
     if (row.lease !== null) this.#replaced.set(slot, row.lease);
-    return { prev: row.seq, chain: row.chain + 1 };
+    return row;
   }
 
   #writeMetadata(key: Uint8Array, slot: number): void {
@@ -160,6 +169,7 @@ export class ImportWriter {
       lease,
       seq: numbers[at + seqAt]!,
       chain: numbers[at + chainAt]!,
+      older: this.#older.get(slot) ?? null,
     };
     this.#keyTables.store(key, metadata, this.#storedIn[slot]);
     const replaced = this.#replaced.get(slot);

@@ -6,11 +6,11 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, metadataChecksum } from "./checksums.ts";
-import { type CurRow, type KeyTableName, tableOf } from "./schema.ts";
+import { curChecksum, milestoneChecksum } from "./checksums.ts";
+import { type CurRow, type KeyTableName, type Lineage, tableOf } from "./schema.ts";
 import { isCurIntact, keyName, verifyCur } from "./verify-row.ts";
 
-const metadataColumns = "version, main, sub, create_rev, lease, seq, chain, head_check";
+const metadataColumns = "version, main, sub, create_rev, lease, seq, chain, head_check, older";
 export const curColumns = `key, ${metadataColumns}`;
 
 /** A row that was found by its key. */
@@ -75,6 +75,7 @@ export class KeyTableWriter {
   readonly tombstone: KeyTable;
   readonly #file: string;
   readonly #statements: Readonly<Record<KeyTableName, WriteStatements>>;
+  readonly #insertMilestone: SqliteStatement;
 
   constructor(db: SqliteDatabase, file: string) {
     this.#file = file;
@@ -82,13 +83,19 @@ export class KeyTableWriter {
     this.tombstone = new KeyTable(db, file, "tombstone");
     const prepare = (table: KeyTableName) => ({
       insert: db.prepare(`INSERT INTO ${table} (${metadataColumns}, key)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`),
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`),
       update:
         db.prepare(`UPDATE ${table} SET version = ?, main = ?, sub = ?, create_rev = ?, lease = ?, seq = ?,
-        chain = ?, head_check = ? WHERE key = +?`),
+        chain = ?, head_check = ?, older = ? WHERE key = +?`),
       remove: db.prepare(`DELETE FROM ${table} WHERE key = +?`),
     });
     this.#statements = { cur: prepare("cur"), tombstone: prepare("tombstone") };
+    this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?, ?, ?, ?)");
+  }
+
+  addMilestone(key: Uint8Array, lineage: Lineage): void {
+    const { seq, chain, older } = lineage;
+    this.#insertMilestone.run(key, seq, chain, older, milestoneChecksum(lineage, key));
   }
 
   /**
@@ -100,13 +107,24 @@ export class KeyTableWriter {
     metadata: Omit<StoredMetadata, "head_check">,
     storedIn: KeyTableName | undefined,
   ): void {
-    const { version, main, sub, create_rev, lease, seq, chain } = metadata;
+    const { version, main, sub, create_rev, lease, seq, chain, older } = metadata;
     const table = tableOf(version);
     if (storedIn !== undefined && storedIn !== table) this.#statements[storedIn].remove.run(key);
     const { insert, update } = this.#statements[table];
-    const checksum = metadataChecksum(metadata, curRow, key);
+    const checksum = curChecksum(metadata, key);
     const statement = storedIn === table ? update : insert;
-    const { changes } = statement.run(version, main, sub, create_rev, lease, seq, chain, checksum, key);
+    const { changes } = statement.run(
+      version,
+      main,
+      sub,
+      create_rev,
+      lease,
+      seq,
+      chain,
+      checksum,
+      older,
+      key,
+    );
     if (Number(changes) !== 1) throw inconsistentVersion(this.#file, key);
   }
 }

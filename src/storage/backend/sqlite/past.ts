@@ -2,15 +2,22 @@
  * Historical lookups: from a revision to its seq in `log`, and from a key's latest version to the one current
  * at a revision.
  *
- * `log` is ordered by (main, sub), so a revision is found by searching over seq. Each version links to its
- * predecessor through `prev`. For a key with many versions, the first milestone after the target seq is fewer
- * than `milestoneEvery` links away.
+ * `log` is ordered by (main, sub), so a revision is found by searching over seq. The version that was current there is
+ * in the lineage of the key's latest version, or else in that of the first milestone after it.
  */
+
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
-import { type LogMetadataRow, type LogRow, milestoneEvery } from "./schema.ts";
-import { keyName, verifyLogMetadata, verifyLogRow } from "./verify-row.ts";
+import { seqsOf } from "./lineage.ts";
+import {
+  type Lineage,
+  type LogMetadataRow,
+  type LogRow,
+  type MilestoneRow,
+  milestoneEvery,
+} from "./schema.ts";
+import { keyName, verifyLogMetadata, verifyLogRow, verifyMilestone } from "./verify-row.ts";
 
 const metadataColumns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
 
@@ -26,7 +33,7 @@ export class PastReader {
   readonly #floor: SqliteStatement<LogMetadataRow>;
   readonly #metadata: SqliteStatement<LogMetadataRow>;
   readonly #row: SqliteStatement<LogRow>;
-  readonly #milestone: SqliteStatement<{ seq: number }>;
+  readonly #milestone: SqliteStatement<MilestoneRow>;
   /** The last result of `seqOf` that cannot change. */
   #memo = { main: 0, sub: lastSub, seq: 0 };
 
@@ -36,9 +43,7 @@ export class PastReader {
     this.#floor = db.prepare(`SELECT ${metadataColumns} FROM log WHERE seq <= +? ORDER BY seq DESC LIMIT 1`);
     this.#metadata = db.prepare(`SELECT ${metadataColumns} FROM log WHERE seq = +?`);
     this.#row = db.prepare(`SELECT ${metadataColumns}, value_check, value FROM log WHERE seq = +?`);
-    this.#milestone = db.prepare(
-      "SELECT seq FROM milestone WHERE key = +? AND seq > +? ORDER BY seq LIMIT 1",
-    );
+    this.#milestone = db.prepare("SELECT * FROM milestone WHERE key = +? AND seq > +? ORDER BY seq LIMIT 1");
   }
 
   /** Returns a seq such that the rows at or below it are exactly those at or before (main, sub). */
@@ -104,31 +109,31 @@ export class PastReader {
   }
 
   /** Returns the version of `key` that was current at revision `at`, starting from a newer version. */
-  versionBefore(key: Uint8Array, newer: { seq: number; chain: number }, at: number): LogRow | undefined {
+  versionBefore(key: Uint8Array, newer: Lineage, at: number): LogRow | undefined {
     if (newer.chain === 0) return undefined;
     const targetSeq = this.seqOf(at, lastSub);
-    let { seq } = newer;
-    if (newer.chain >= milestoneEvery) seq = this.#milestone.get(key, targetSeq)?.seq ?? seq;
-    // Two rows prove the result, however they were found: one at or before `at`, and its direct successor
-    // after `at`.
-    let successor: LogMetadataRow;
-    do {
-      const row = this.#metadata.get(seq);
-      if (!row) return this.#missing(seq, key, at);
-      verifyLogMetadata(row, this.#file);
-      this.#verifyKey(row, key);
-      if (row.main <= at)
-        throw this.#corrupt(`row ${seq} of log`, `the row is inconsistent with a lookup at revision ${at}`);
-      if (row.chain === 0) return undefined;
-      if (row.prev >= row.seq)
-        throw this.#corrupt(`row ${seq} of log`, "the link to the previous version points to a later row");
-      successor = row;
-      seq = row.prev;
-    } while (seq > targetSeq);
+    let seqs = seqsOf(newer);
+    if (continuesAfter(newer, seqs, targetSeq)) {
+      const milestone = this.#milestone.get(key, targetSeq);
+      if (!milestone) return this.#missing(seqs.at(-1)!, key, at);
+      verifyMilestone(milestone, this.#file);
+      this.#verifyKey(milestone, key);
+      seqs = seqsOf(milestone);
+      if (continuesAfter(milestone, seqs, targetSeq)) return this.#missing(seqs.at(-1)!, key, at);
+    }
+
+    const index = seqs.findIndex((seq) => seq <= targetSeq);
+    if (index < 0) return undefined;
+    const seq = seqs[index]!;
+    if (index === 0)
+      throw this.#corrupt(`row ${seq} of log`, `the row is inconsistent with a lookup at revision ${at}`);
+
     const row = this.#row.get(seq);
-    if (!row) {
+    if (row?.seq !== seq) {
       // If the successor created the key, the missing row was a tombstone, which compaction may have removed.
-      return successor.version === 1 ? undefined : this.#missing(seq, key, at);
+      const successor = this.#metadata.get(seqs[index - 1]!);
+      if (successor) verifyLogMetadata(successor, this.#file);
+      return successor?.version === 1 ? undefined : this.#missing(seq, key, at);
     }
     verifyLogRow(row, this.#file);
     this.#verifyKey(row, key);
@@ -143,7 +148,7 @@ export class PastReader {
     throw this.#corrupt(`row ${seq} of log`, `a version of key ${keyName(key)} is missing`);
   }
 
-  #verifyKey(row: LogMetadataRow, key: Uint8Array): void {
+  #verifyKey(row: LogMetadataRow | MilestoneRow, key: Uint8Array): void {
     if (Buffer.compare(row.key, key) === 0) return;
     throw this.#corrupt(`row ${row.seq} of log`, `a link of key ${keyName(key)} points to another key`);
   }
@@ -151,6 +156,11 @@ export class PastReader {
   #corrupt(location: string, what: string): BackendCorruptError {
     return new BackendCorruptError(this.#file, location, what);
   }
+}
+
+/** Whether all `seqs` of a lineage are after `targetSeq`, and the key has even earlier versions. */
+function continuesAfter({ chain }: Lineage, seqs: readonly number[], targetSeq: number): boolean {
+  return chain > milestoneEvery && seqs.at(-1)! > targetSeq;
 }
 
 /**

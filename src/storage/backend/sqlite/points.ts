@@ -12,19 +12,27 @@ import { KeyCodec } from "./long-keys.ts";
 import type { PastReader } from "./past.ts";
 import { type CurRow, type LogRow, tableOf } from "./schema.ts";
 import type { ValueReader } from "./value-file.ts";
-import { keyName, outOfOrder, verifyLogRow } from "./verify-row.ts";
+import { keyName, outOfOrder, verifyCur, verifyLogRow } from "./verify-row.ts";
 
 /**
- * Columns of the join of `cur` and `log`. Shared columns are taken from `cur` and verified against the
- * checksum from `log`, which validates both rows and the link between them.
+ * The join of `cur` and `log`. Shared columns are taken from `cur` and verified against the checksum from `log`, which
+ * validates both rows and the link between them. The parameter is a revision: a later version yields only its row of `cur`.
  */
-export const joinedColumns = `c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
-  l.sub AS sub, l.create_rev AS create_rev, l.lease AS lease, l.prev AS prev, l.head_check AS head_check,
-  l.value_check AS value_check, l.value AS value`;
-export const joined = `SELECT ${joinedColumns} FROM cur c LEFT JOIN log l ON l.seq = c.seq`;
+export const joined = `SELECT c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
+  c.sub AS sub, c.create_rev AS create_rev, c.lease AS lease, l.prev AS prev,
+  coalesce(l.head_check, c.head_check) AS head_check, iif(l.seq IS NULL, c.older, NULL) AS older,
+  l.value_check AS value_check, l.value AS value
+  FROM cur c LEFT JOIN log l ON l.seq = iif(c.main <= +?, c.seq, NULL)`;
 
-/** Throws unless both rows exist and are intact. */
-export function verifyJoined(row: LogRow, file: string): void {
+/** A `CurRow` if it is after the revision of the join, and otherwise a `LogRow`. */
+export type JoinedRow = CurRow & LogRow;
+
+/** Throws unless the rows that a join at `revision` needs exist and are intact. */
+export function verifyJoined(row: JoinedRow, revision: number, file: string): void {
+  if (row.main > revision) {
+    verifyCur(row, row.key, file);
+    return;
+  }
   if (row.prev === null) {
     const location = `row of cur, key ${keyName(row.key)}`;
     throw new BackendCorruptError(
@@ -45,7 +53,7 @@ export class PointReader {
   readonly #values: ValueReader;
   readonly #cur: KeyTable;
   readonly #tombstone: KeyTable;
-  readonly #latest: SqliteStatement<LogRow>;
+  readonly #latest: SqliteStatement<JoinedRow>;
 
   constructor(
     db: SqliteDatabase,
@@ -86,8 +94,8 @@ export class PointReader {
     const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
     if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
     if (this.#keys.isMissing(bytes)) return undefined;
-    const live = this.#latest.get(bytes);
-    if (live) verifyJoined(live, this.#file);
+    const live = this.#latest.get(at, bytes);
+    if (live) verifyJoined(live, at, this.#file);
     const latest = live ?? this.#tombstoneOf(bytes);
     if (!latest) return undefined;
     if (latest.main <= at) return versionFrom(latest, key, live ? this.#values.valueOf(live) : noBytes);

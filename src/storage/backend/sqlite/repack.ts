@@ -13,6 +13,7 @@ import {
   verifyLeased,
   verifyLogMetadata,
   verifyMeta,
+  verifyMilestone,
 } from "./verify-row.ts";
 
 export interface RepackOptions {
@@ -37,7 +38,7 @@ const verifiers: Record<string, (row: never, file: string) => void> = {
   cur: (row: CurRow, file) => verifyCur(row, row.key, file),
   tombstone: (row: CurRow, file) => verifyCur(row, row.key, file, "tombstone"),
   leased: verifyLeased,
-  milestone: () => {},
+  milestone: verifyMilestone,
   stem: (row: KeyPartRow, file) => verifyKeyPart(row, file, "stem"),
   tail: (row: KeyPartRow, file) => verifyKeyPart(row, file, "tail"),
   meta: (row: MetaRow & { bucket: string }, file) => verifyMeta(row, row.bucket, file),

@@ -13,7 +13,7 @@ import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { iterateYielding } from "../../../lib/yielding-queue.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
+import { curChecksum, metadataChecksum, metaRowChecksum, valueChecksum } from "./checksums.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
@@ -24,6 +24,7 @@ import {
   type CurRow,
   fileName,
   headTableNames,
+  type KeyMetadataRow,
   type KeyTableName,
   type LogRow,
   type MetaRow,
@@ -180,7 +181,7 @@ export class Salvage {
     const superseded = new Set<number>();
     const corruptValues = new Map<BinaryKey, LogRow[]>();
     const undecodable = new Set<BinaryKey>();
-    const checkKey = ({ key }: CurRow) => {
+    const checkKey = ({ key }: KeyMetadataRow) => {
       if (this.#attempt(() => this.#codec.decode(key)) === undefined) undecodable.add(toBinaryKey(key));
     };
     let [intactRows, intactValues] = [0, 0];
@@ -224,7 +225,9 @@ export class Salvage {
   }
 
   /** The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if it is lost. */
-  *#merged(replacements: readonly CurRow[]): Generator<{ row: CurRow; value: Uint8Array | undefined }> {
+  *#merged(
+    replacements: readonly CurRow[],
+  ): Generator<{ row: KeyMetadataRow; value: Uint8Array | undefined }> {
     let next = 0;
     for (const row of this.#logRows(() => {})) {
       while (next < replacements.length && replacements[next]!.seq < row.seq) {
@@ -287,11 +290,7 @@ export class Salvage {
       const row = this.#attempt(() => select.get(bytes) ?? null);
       if (row === null) return;
       const belongs = row && tableOf(row.version) === table;
-      if (
-        belongs &&
-        metadataChecksum(row, curRow, row.key) === row.head_check &&
-        toBinaryKey(row.key) >= from
-      ) {
+      if (belongs && curChecksum(row, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
         yield row;
         from = `${toBinaryKey(row.key)}\0`;
         continue;

@@ -16,7 +16,7 @@ import { versionFrom } from "./key-metadata.ts";
 import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { KeyCodec } from "./long-keys.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
-import { joined, verifyJoined } from "./points.ts";
+import { type JoinedRow, joined, verifyJoined } from "./points.ts";
 import type { CurRow, LogRow } from "./schema.ts";
 import type { ValueReader } from "./value-file.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
@@ -44,7 +44,7 @@ export class ScanReader {
   readonly #values: ValueReader;
   readonly #deleted: DeletedReader;
   /** Indexed by the options of `#statement`, one bit each. */
-  readonly #statements: (SqliteStatement<LogRow> | undefined)[] = [];
+  readonly #statements: (SqliteStatement<JoinedRow> | undefined)[] = [];
 
   constructor(
     db: SqliteDatabase,
@@ -117,9 +117,10 @@ export class ScanReader {
     let last: Uint8Array | undefined;
     let past = 0;
     let size = 0;
-    for (const row of to ? statement.iterate(from, to, rowsMax) : statement.iterate(from, rowsMax)) {
+    const walk = to ? [from, to, rowsMax] : [from, rowsMax];
+    for (const row of keysOnly ? statement.iterate(...walk) : statement.iterate(atRevision, ...walk)) {
       if (keysOnly) verifyCur(row, row.key, this.#file);
-      else verifyJoined(row, this.#file);
+      else verifyJoined(row, atRevision, this.#file);
       last = row.key;
       const key = this.#inOrder(last, descending, keys);
       if (row.main > atRevision) {
@@ -180,10 +181,10 @@ export class ScanReader {
     return versionFrom(row, key, keysOnly ? noBytes : this.#values.valueOf(row));
   }
 
-  #statement(hasEnd: boolean, descending: boolean, keysOnly: boolean): SqliteStatement<LogRow> {
+  #statement(hasEnd: boolean, descending: boolean, keysOnly: boolean): SqliteStatement<JoinedRow> {
     const index = (hasEnd ? 1 : 0) + (descending ? 2 : 0) + (keysOnly ? 4 : 0);
     this.#statements[index] ??=
-      this.#db.prepare<LogRow>(`${keysOnly ? `SELECT ${curColumns} FROM cur c` : joined}
+      this.#db.prepare<JoinedRow>(`${keysOnly ? `SELECT ${curColumns} FROM cur c` : joined}
       WHERE c.key >= +?${hasEnd ? " AND c.key < +?" : ""} ORDER BY c.key ${descending ? "DESC" : "ASC"} LIMIT +?`);
     return this.#statements[index];
   }

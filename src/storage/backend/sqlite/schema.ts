@@ -3,10 +3,10 @@
  *
  * log        every retained version, in transaction order. `prev` is the seq of the key's previous version
  *            (0 if none); `chain` counts its predecessors since the key was first stored.
- * cur        one row per live key: the metadata of its latest version and that version's seq.
+ * cur        one row per live key: the metadata of its latest version and that version's lineage.
  * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these rows.
  * leased     keys attached to a lease. A table, because index rows have no checksum.
- * milestone  every 8th version of a key, so that historical reads need not follow all `prev` links.
+ * milestone  the lineage of every 8th version of a key, so that historical reads need not follow `prev` links.
  * stem       the start of the stored form of long keys, and the number of its row in `tail` (long-keys.ts).
  * tail       the remainder of the first key that had a stem. It is not part of an index, so no search reads it.
  * meta       the durable rows of other modules.
@@ -54,14 +54,16 @@ export const schema: readonly string[] = [
   `CREATE TABLE cur (
     key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
     create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
-    head_check INTEGER NOT NULL) WITHOUT ROWID`,
+    head_check INTEGER NOT NULL, older BLOB) WITHOUT ROWID`,
   `CREATE TABLE tombstone (
     key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
     create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
-    head_check INTEGER NOT NULL) WITHOUT ROWID`,
+    head_check INTEGER NOT NULL, older BLOB) WITHOUT ROWID`,
   `CREATE TABLE leased (
     lease BLOB NOT NULL, key BLOB NOT NULL, row_check INTEGER NOT NULL, PRIMARY KEY (lease, key)) WITHOUT ROWID`,
-  "CREATE TABLE milestone (key BLOB NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (key, seq)) WITHOUT ROWID",
+  `CREATE TABLE milestone (
+    key BLOB NOT NULL, seq INTEGER NOT NULL, chain INTEGER NOT NULL, older BLOB NOT NULL,
+    row_check INTEGER NOT NULL, PRIMARY KEY (key, seq)) WITHOUT ROWID`,
   "CREATE TABLE stem (key BLOB PRIMARY KEY, seq INTEGER NOT NULL, row_check INTEGER NOT NULL) WITHOUT ROWID",
   "CREATE TABLE tail (seq INTEGER PRIMARY KEY, row_check INTEGER NOT NULL, key BLOB NOT NULL)",
   `CREATE TABLE meta (
@@ -88,8 +90,21 @@ export interface KeyMetadataRow {
   readonly head_check: number;
 }
 
+/** Where a version and its nearest predecessors are in `log`. */
+export interface Lineage {
+  readonly seq: number;
+  readonly chain: number;
+  /** Null for a key's first version. See lineage.ts. */
+  readonly older: Uint8Array | null;
+}
+
 /** A row of `cur` or `tombstone`. */
-export type CurRow = KeyMetadataRow;
+export interface CurRow extends KeyMetadataRow, Lineage {}
+
+export interface MilestoneRow extends Lineage {
+  readonly key: Uint8Array;
+  readonly row_check: number;
+}
 
 /** A row of `log` without its value. */
 export interface LogMetadataRow extends KeyMetadataRow {

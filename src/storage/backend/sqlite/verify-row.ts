@@ -2,11 +2,12 @@
 import type { SqliteValue } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import {
-  curRow,
+  curChecksum,
   keyPartChecksum,
   leasedChecksum,
   metadataChecksum,
   metaRowChecksum,
+  milestoneChecksum,
   valueChecksum,
 } from "./checksums.ts";
 import {
@@ -17,6 +18,7 @@ import {
   type LogMetadataRow,
   type LogRow,
   type MetaRow,
+  type MilestoneRow,
   tableOf,
 } from "./schema.ts";
 
@@ -32,7 +34,7 @@ export function outOfOrder(file: string, table: string, key: SqliteValue): Backe
 
 /** Whether the row passes its checksum and belongs in `table`. */
 export function isCurIntact(row: Omit<CurRow, "key">, key: Uint8Array, table: KeyTableName): boolean {
-  return metadataChecksum(row, curRow, key) === row.head_check && tableOf(row.version) === table;
+  return curChecksum(row, key) === row.head_check && tableOf(row.version) === table;
 }
 
 export function verifyCur(
@@ -72,6 +74,16 @@ export function verifyValue(
 ): void {
   if (valueChecksum(row.value, row.head_check) !== row.value_check) {
     throw new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum");
+  }
+}
+
+export function verifyMilestone(row: MilestoneRow, file: string): void {
+  if (milestoneChecksum(row, row.key) !== row.row_check) {
+    throw new BackendCorruptError(
+      file,
+      `row of milestone, key ${keyName(row.key)}`,
+      "a row fails its checksum",
+    );
   }
 }
 
