@@ -19,11 +19,23 @@ export interface RevisionKey {
 
 export function encodeRevisionKey(main: number, sub: number, isTombstone = false): Uint8Array {
   const bytes = new Uint8Array(isTombstone ? tombstoneKeyBytes : revisionKeyBytes);
-  writeUint64(bytes, 0, main);
-  bytes[8] = separator;
-  writeUint64(bytes, 9, sub);
-  if (isTombstone) bytes[17] = tombstoneMarker;
+  writeRevisionKey(bytes, 0, { main, sub, isTombstone });
   return bytes;
+}
+
+/** Writes the key at offset `at`, and returns the offset after it. */
+export function writeRevisionKey(
+  bytes: Uint8Array,
+  at: number,
+  { main, sub, isTombstone }: RevisionKey,
+): number {
+  writeUint64(bytes, at, main);
+  bytes[at + 8] = separator;
+  writeUint64(bytes, at + 9, sub);
+  if (!isTombstone) return at + revisionKeyBytes;
+
+  bytes[at + revisionKeyBytes] = tombstoneMarker;
+  return at + tombstoneKeyBytes;
 }
 
 /** Returns undefined if the key is malformed or a number is not a safe integer. */

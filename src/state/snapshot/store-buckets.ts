@@ -3,8 +3,8 @@
  * read from the backend while writes continue. All other rows are mutable and are copied first.
  */
 
-import { encodeKeyValue, keyValueSizeFromLengths } from "../../codec/key-value.ts";
-import type { KeyValue } from "../../codec/kv.ts";
+import { keyValueSizeFromLengths, versionSize, writeVersion } from "../../codec/key-value.ts";
+import { unclearedBytes } from "../../lib/arena.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
@@ -28,7 +28,13 @@ import { memberInRaft } from "../membership/raft-members.ts";
 import { allBuckets, keyBucket, plainBuckets, positionKeys } from "./etcd-buckets.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 import { PackedRows } from "./packed-rows.ts";
-import { encodeNumber, encodeRevisionKey, revisionKeyBytes, tombstoneKeyBytes } from "./revision-key.ts";
+import {
+  encodeNumber,
+  encodeRevisionKey,
+  revisionKeyBytes,
+  tombstoneKeyBytes,
+  writeRevisionKey,
+} from "./revision-key.ts";
 
 /** The part of a backend that a snapshot reads. */
 export type SnapshotBackend = Pick<
@@ -168,12 +174,13 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
     isLast: true,
     sizes: () => {
       const ahead = backend.prefetchHistory?.("sizes");
-      return historyPages(revision, ahead, (after) => backend.historySizes(after, sizesRows), sizeOf);
+      const read = (after: HistoryPosition) => backend.historySizes(after, sizesRows);
+      return historyPages(revision, ahead, read, (page) => page.map(sizeOf));
     },
     rows: () => {
       const ahead = backend.prefetchHistory?.("values");
       const read = (after: HistoryPosition) => backend.history(after, historyRows, historyBytes);
-      return historyPages(revision, ahead, read, rowOf);
+      return historyPages(revision, ahead, read, rowsOf);
     },
   };
 }
@@ -183,7 +190,7 @@ function* historyPages<Found extends VersionSize | Version, T>(
   revision: Revision,
   ahead: HistoryPrefetcher | undefined,
   read: (after: HistoryPosition) => Found[],
-  convert: (found: Found) => T,
+  convert: (page: Found[]) => T[],
 ): Batches<T> {
   let after = { revision: 0 as Revision, sub: 0 };
   for (;;) {
@@ -193,7 +200,7 @@ function* historyPages<Found extends VersionSize | Version, T>(
     while (page.length > 0 && page.at(-1)!.modRevision > revision) page.pop();
     const last = page.at(-1);
     if (last === undefined) return;
-    yield page.map(convert);
+    yield convert(page);
     after = { revision: last.modRevision, sub: last.sub };
   }
 }
@@ -202,18 +209,15 @@ function* historyPages<Found extends VersionSize | Version, T>(
  * Returns the KeyValue that etcd stores for a version. A tombstone has only the key, and the empty key, which
  * marks a bumped revision, has no fields.
  */
-function messageOf(version: Version): KeyValue {
-  const key = fromBinaryKey(version.key);
-  if (version.version === 0 || key.length === 0) {
-    return { key, createRevision: 0, modRevision: 0, version: 0, value: noBytes, lease: noLease };
-  }
-  const { createRevision, modRevision, value, lease } = version;
-  return { key, createRevision, modRevision, version: version.version, value, lease };
+function messageOf(version: Version): Parameters<typeof versionSize>[0] {
+  const { key } = version;
+  if (version.version !== 0 && key !== "") return version;
+  return { key, createRevision: 0, modRevision: 0, version: 0, value: noBytes, lease: noLease };
 }
 
 const bare = { valueBytes: 0, createRevision: 0, modRevision: 0, version: 0, lease: noLease };
 
-/** Returns the key and value lengths that `rowOf` would produce. */
+/** Returns the key and value lengths that `rowsOf` would produce. */
 function sizeOf(found: VersionSize): RowSize {
   const { version, keyBytes } = found;
   const isBare = version === 0 || keyBytes === 0;
@@ -223,7 +227,18 @@ function sizeOf(found: VersionSize): RowSize {
   };
 }
 
-function rowOf(version: Version): Row {
-  const key = encodeRevisionKey(version.modRevision, version.sub, version.version === 0);
-  return { key, value: encodeKeyValue(messageOf(version)) };
+/** Encodes versions into one buffer, which costs far less than two for each. */
+function rowsOf(page: readonly Version[]): Row[] {
+  let size = 0;
+  for (const version of page) size += tombstoneKeyBytes + versionSize(messageOf(version), true);
+
+  const bytes = unclearedBytes(size);
+  let end = 0;
+  return page.map((version) => {
+    const keyAt = end;
+    const { modRevision: main, sub } = version;
+    const valueAt = writeRevisionKey(bytes, keyAt, { main, sub, isTombstone: version.version === 0 });
+    end = writeVersion(bytes, valueAt, messageOf(version), true, true);
+    return { key: bytes.subarray(keyAt, valueAt), value: bytes.subarray(valueAt, end) };
+  });
 }
