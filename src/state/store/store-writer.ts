@@ -9,6 +9,7 @@ import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Backend, Retry, SealedMemtable } from "../../storage/backend/backend.ts";
+import { storedKeyBytes } from "../../storage/backend/backend.ts";
 import { isStoreFull } from "../../storage/backend/errors.ts";
 import { expandedBytesOf } from "../../storage/backend/range-tombstone.ts";
 import type { MvccStore } from "../mvcc/store.ts";
@@ -73,7 +74,7 @@ interface HoldWaiter {
 /** A low estimate, because a write that does not fit after all only fails and is repeated. */
 const diskBytesOf = ({ versions, rangeTombstones = [] }: SealedMemtable): number =>
   expandedBytesOf(rangeTombstones) +
-  versions.reduce((bytes, { key, value }) => bytes + 2 * (key.length + 32) + value.length, 16_384);
+  versions.reduce((bytes, { key, value }) => bytes + 2 * (storedKeyBytes(key) + 32) + value.length, 16_384);
 
 function nothingToRelease(): void {
   // A halted writer has nothing to hold.

@@ -26,6 +26,12 @@ import type { BackendCorruptError } from "./errors.ts";
 /** A key as a binary string. */
 export type BinaryKey = string;
 
+/** Keys up to this length are stored as they are. Changing it changes the database format. */
+export const plainKeyBytesMax = 256;
+
+/** The least space that each version of `key` needs for the key. The rest of a long key is stored at most once. */
+export const storedKeyBytes = (key: BinaryKey): number => Math.min(key.length, plainKeyBytesMax);
+
 /** The metadata of one version of a key. */
 export interface KeyMetadata {
   readonly key: BinaryKey;
@@ -132,9 +138,10 @@ export interface RangeTombstone {
   readonly lease: LeaseId;
   readonly modRevision: Revision;
   readonly sub: number;
-  /** The number of deleted keys, and their total length. */
+  /** The number of deleted keys, their total length, and the sum of their `storedKeyBytes`. */
   readonly count: number;
   readonly keyBytes: number;
+  readonly storedKeyBytes: number;
 }
 
 /**

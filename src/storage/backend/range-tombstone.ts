@@ -21,7 +21,7 @@ export function tombstoneOf(key: BinaryKey, modRevision: Revision, sub: number):
 
 /** A low estimate of the disk space for the tombstones that `ranges` stand for, in bytes. */
 export function expandedBytesOf(ranges: readonly RangeTombstone[]): number {
-  return ranges.reduce((bytes, { count, keyBytes }) => bytes + 2 * (keyBytes + 32 * count), 0);
+  return ranges.reduce((bytes, { count, storedKeyBytes }) => bytes + 2 * (storedKeyBytes + 32 * count), 0);
 }
 
 /**

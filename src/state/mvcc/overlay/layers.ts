@@ -15,6 +15,7 @@ import type {
   RangeTombstone,
   Version,
 } from "../../../storage/backend/backend.ts";
+import { storedKeyBytes } from "../../../storage/backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../../storage/backend/errors.ts";
 import { spanOfTombstone, tombstoneOf } from "../../../storage/backend/range-tombstone.ts";
 import { HiddenSpans } from "./hidden-spans.ts";
@@ -247,6 +248,7 @@ export class Layers {
       sub: this.pending,
       count: 0,
       keyBytes: 0,
+      storedKeyBytes: 0,
     };
     this.active.addRangeTombstone(range);
     return range;
@@ -257,6 +259,7 @@ export class Layers {
     range.lastKey = key;
     range.count++;
     range.keyBytes += key.length;
+    range.storedKeyBytes += storedKeyBytes(key);
     this.active.bytes += key.length + versionOverheadBytes;
 
     this.#pendingKeys--;

@@ -12,6 +12,7 @@ import type {
   Version,
   VersionSize,
 } from "../backend.ts";
+import { plainKeyBytesMax } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
 import { leaseBytes, leaseOf, versionFrom } from "./key-metadata.ts";
@@ -19,7 +20,6 @@ import { decodedLength, KeyCodec } from "./long-keys.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";
 import type { LeasedRow, LogMetadataRow, LogRow, MetaRow } from "./schema.ts";
-import { plainKeyBytesMax } from "./schema.ts";
 import { parseReference, type ValueReader, valueBytesSql } from "./value-file.ts";
 import { outOfOrder, verifyLeased, verifyLogMetadata, verifyMeta, verifyValue } from "./verify-row.ts";
 

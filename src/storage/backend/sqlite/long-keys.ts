@@ -11,11 +11,11 @@
 import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
-import type { BinaryKey } from "../backend.ts";
+import { type BinaryKey, plainKeyBytesMax } from "../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { keyPartChecksum } from "./checksums.ts";
 import { justAbove, KeyTable } from "./key-tables.ts";
-import { headTableNames, type KeyPartRow, plainKeyBytesMax } from "./schema.ts";
+import { headTableNames, type KeyPartRow } from "./schema.ts";
 import { keyName, outOfOrder, verifyKeyPart } from "./verify-row.ts";
 
 const codeBytes = 4;

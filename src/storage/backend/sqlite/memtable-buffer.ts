@@ -13,7 +13,7 @@
 import { toBinaryKey, writeBinaryKey } from "../../../lib/binary-key.ts";
 import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
 import type { RangeTombstone, SealedMemtable } from "../backend.ts";
-import { plainKeyBytesMax } from "./schema.ts";
+import { plainKeyBytesMax } from "../backend.ts";
 import { blocksOf, largeValueBytesMin } from "./value-file.ts";
 
 const headerFloats = 9;

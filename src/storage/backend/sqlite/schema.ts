@@ -28,9 +28,6 @@ export const schemaVersion = 6;
 export const isEarlierFormat = (version: number): boolean => version > 0 && version < schemaVersion;
 export const fileName = "store.db";
 
-/** Keys up to this length are stored as they are. */
-export const plainKeyBytesMax = 256;
-
 /** A version whose `chain` is a positive multiple of this has a row in `milestone`. */
 export const milestoneEvery = 8;
 
