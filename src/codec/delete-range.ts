@@ -5,7 +5,7 @@ import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
-import type { DeleteRangeRequest, DeleteRangeResponse } from "./kv.ts";
+import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
 import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
@@ -37,7 +37,12 @@ export function encodeDeleteRangeResponse(header: HeaderFields, response: Delete
 }
 
 export function deleteRangeResponseSize(header: HeaderFields, response: DeleteRangeResponse): number {
-  return headerSize(header) + numberFieldSize(response.deleted) + rowsSize(response.prevKvs);
+  return (
+    headerSize(header) +
+    numberFieldSize(response.deleted) +
+    encodedSize(response) +
+    rowsSize(response.prevKvs)
+  );
 }
 
 export function writeDeleteRangeResponse(
@@ -48,6 +53,10 @@ export function writeDeleteRangeResponse(
 ): number {
   at = writeHeader(buffer, at, header);
   at = writeNumberField(buffer, at, 0x10, response.deleted);
+  for (const chunk of response.encodedPrevKvs ?? []) {
+    buffer.set(chunk, at);
+    at += chunk.length;
+  }
   return writeRows(buffer, at, prevKvsTag, response.prevKvs);
 }
 
@@ -59,7 +68,7 @@ export function* encodeDeleteRangeResponseChunks(
   header: HeaderFields,
   response: DeleteRangeResponse,
 ): Steps<Uint8Array[]> {
-  if (estimateRowsSize(response.prevKvs) <= singlePassBytesMax)
+  if (estimateDeleteRangeSize(response) <= singlePassBytesMax)
     return [encodeDeleteRangeResponse(header, response)];
   const chunks = new ChunkWriter();
   yield* writeDeleteRangeChunks(chunks, header, response);
@@ -73,5 +82,34 @@ export function* writeDeleteRangeChunks(
 ): Steps<void> {
   // The fields that precede the rows are encoded exactly like a response with no rows.
   chunks.push(encodeDeleteRangeResponse(header, { deleted: response.deleted, prevKvs: [] }));
+  for (const chunk of response.encodedPrevKvs ?? []) chunks.push(chunk);
   yield* chunks.rows(prevKvsTag, response.prevKvs);
+}
+
+/** Estimates the encoded size in bytes, for comparison with `singlePassBytesMax`. */
+export function estimateDeleteRangeSize(response: DeleteRangeResponse): number {
+  return encodedSize(response) + estimateRowsSize(response.prevKvs);
+}
+
+function encodedSize({ encodedPrevKvs }: DeleteRangeResponse): number {
+  return encodedPrevKvs?.reduce((bytes, chunk) => bytes + chunk.length, 0) ?? 0;
+}
+
+/** Encodes the previous values of a large deletion as they are read. As objects, they would take several times the memory. */
+export class PrevKvCollector {
+  readonly #chunks = new ChunkWriter();
+  #rows: KeyValue[] = [];
+
+  *add(rows: readonly KeyValue[]): Steps<void> {
+    this.#rows.push(...rows);
+    if (estimateRowsSize(this.#rows) <= singlePassBytesMax) return;
+
+    yield* this.#chunks.rows(prevKvsTag, this.#rows);
+    this.#rows = [];
+  }
+
+  toResponse(deleted: number): DeleteRangeResponse {
+    const response = { deleted, prevKvs: this.#rows };
+    return this.#chunks.length === 0 ? response : { ...response, encodedPrevKvs: this.#chunks.buffers };
+  }
 }

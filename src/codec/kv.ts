@@ -79,6 +79,8 @@ export interface DeleteRangeRequest {
 
 export interface DeleteRangeResponse {
   readonly deleted: number;
+  /** The rows that precede `prevKvs` in a large response, in wire format. See `PrevKvCollector`. */
+  readonly encodedPrevKvs?: readonly Uint8Array[];
   readonly prevKvs: readonly KeyValue[];
 }
 

@@ -7,7 +7,12 @@
 import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
-import { deleteRangeResponseSize, writeDeleteRangeChunks, writeDeleteRangeResponse } from "./delete-range.ts";
+import {
+  deleteRangeResponseSize,
+  estimateDeleteRangeSize,
+  writeDeleteRangeChunks,
+  writeDeleteRangeResponse,
+} from "./delete-range.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import type { ResponseOp, TxnResponse } from "./kv.ts";
 import {
@@ -129,7 +134,7 @@ function estimateTxnSize(response: TxnResponse): number {
   for (const op of response.responses) {
     if (size > singlePassBytesMax) break;
     if (op.kind === "range") size += op.range.bytes * rangeCopyWeight;
-    else if (op.kind === "deleteRange") size += estimateRowsSize(op.deleteRange.prevKvs);
+    else if (op.kind === "deleteRange") size += estimateDeleteRangeSize(op.deleteRange);
     else if (op.kind === "txn") size += estimateTxnSize(op.txn);
     else if (op.put.prevKv !== undefined) size += estimateRowsSize([op.put.prevKv]);
   }

@@ -2,6 +2,10 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { describe, it } from "node:test";
+import { fromBinary } from "@bufbuild/protobuf";
+import { ChunkWriter } from "../../codec/chunk-writer.ts";
+import { encodeDeleteRangeResponse, writeDeleteRangeChunks } from "../../codec/delete-range.ts";
+import { DeleteRangeResponseSchema } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { SortOrder } from "../../codec/kv.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
@@ -15,7 +19,16 @@ import { backendsUnderTest } from "./testing/backends.ts";
 import { decodedRange } from "./testing/decode.ts";
 import { keysOf, storeFixture } from "./testing/fixture.ts";
 import { deliverAll, RecordingSink } from "./testing/recording-sink.ts";
-import { bytes, indexes, leaseId, ops, rangeRequest, term, txnRequest } from "./testing/requests.ts";
+import {
+  bytes,
+  deleteRequest,
+  indexes,
+  leaseId,
+  ops,
+  rangeRequest,
+  term,
+  txnRequest,
+} from "./testing/requests.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
 
 const keyCount = 3000;
@@ -132,6 +145,20 @@ describe("a large deletion", () => {
       assert.deepEqual(lines(found.flat()), lines(expected));
     });
   }
+
+  it("returns all previous values, and keeps most of them in wire format", async () => {
+    const { store, next } = await inMemory(0);
+    const expected = keysOf(finish(decodedRange(store, rangeRequest("k", "l"))));
+    const response = finish(store.applyDeleteRange(deleteRequest("k", "l", { prevKv: true }), next(), term));
+    assert.ok(response.prevKvs.length < keyCount / 2);
+
+    const header = { prefix: bytes(""), revision: 4, raftTerm: 1 };
+    const chunks = new ChunkWriter();
+    finish(writeDeleteRangeChunks(chunks, header, response));
+    for (const wire of [Buffer.concat(chunks.buffers), encodeDeleteRangeResponse(header, response)]) {
+      assert.equal(keysOf({ kvs: fromBinary(DeleteRangeResponseSchema, wire).prevKvs }), expected);
+    }
+  });
 
   it("is not written at all if the stored keys contradict it", async (t) => {
     const { backend, dispose } = await backendsUnderTest["sqlite"]!();

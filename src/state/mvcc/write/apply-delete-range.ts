@@ -1,6 +1,7 @@
 /** Applies a DeleteRange within the transaction in progress. */
 
-import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "../../../codec/kv.ts";
+import { PrevKvCollector } from "../../../codec/delete-range.ts";
+import type { DeleteRangeRequest, DeleteRangeResponse } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { noLease } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
@@ -19,20 +20,18 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
   if (isEmpty(span)) return { deleted: 0, prevKvs: [] };
   const view = new ReadView(layers, layers.writeRevision);
   const scan = new MergedScan(view, span, { keysOnly: !request.prevKv });
-  const prevKvs: KeyValue[] = [];
+  const prevKvs = new PrevKvCollector();
   const remover = new KeyRemover(layers, noLease);
   for (;;) {
     const rows: Version[] = [];
     scan.fill(rows, keysPerStep);
-    for (const row of rows) {
-      if (request.prevKv) prevKvs.push(toKeyValue(row, keyBytesOf(row)));
-      remover.remove(row.key);
-    }
+    for (const row of rows) remover.remove(row.key);
+    if (request.prevKv) yield* prevKvs.add(rows.map((row) => toKeyValue(row, keyBytesOf(row))));
     if (scan.done) break;
     yield;
   }
   remover.end();
-  return { deleted: remover.count, prevKvs };
+  return prevKvs.toResponse(remover.count);
 }
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
