@@ -49,6 +49,7 @@ export async function init(call: CommandCall): Promise<void> {
       "initial-cluster-token": `etclite-${randomBytes(6).toString("hex")}`,
       "initial-cluster-state": "auto",
       "auto-compaction-retention": "24h",
+      "auto-compaction-near-quota": true,
       ...(backup && { "backup-to": targetKindOf(backup) === "s3" ? backup : resolve(backup) }),
       ...(witness && { witness }),
     },

@@ -27,6 +27,7 @@ ETCD_SHARED_LOG_PASSWORD_FILE: /etc/etclite/shared-log-password/password
 {{- else }}
 ETCD_INITIAL_CLUSTER_TOKEN: {{ .Values.initialClusterToken | default (printf "%s.%s" (include "etclite.namespace" .) (include "etclite.name" .)) | quote }}
 {{- end }}
+ETCD_AUTO_COMPACTION_NEAR_QUOTA: "true"
 # Plain HTTP, so that the kubelet can run the probes when clients need a certificate.
 ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
 {{- if and (eq .Values.initialClusterState "auto") (not $shared.url) }}
