@@ -490,6 +490,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       leaseClockMs: () => this.leases.nowMs(),
       leaseRevoked: (id) => this.leases.revoked(id),
       // A replayed entry must not raise an alarm that the cluster has resolved since.
+      quotaLeftBytes: () => this.quota.leftBytes,
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
       diskFullError: ({ request }) => this.availability.diskFullError(request?.origin),
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),

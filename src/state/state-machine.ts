@@ -67,6 +67,8 @@ export interface StateObserver {
   readonly auth?: ApplyState["auth"];
   /** If undefined, corruption is always fatal. */
   readonly rejections?: EntryRejections | undefined;
+  /** Returns the unused part of the quota. Slow readers may delay a compaction only while enough is left. */
+  quotaLeftBytes?(): number;
   /** Called before a store is first used: during construction, and when a snapshot is installed. */
   storeOpened?(backend: Backend, store: MvccStore): void;
   /** Called when a snapshot has replaced the entire state. */
@@ -209,6 +211,7 @@ export class StateMachine {
       scheduler: this.scheduler,
       proposals: this.proposals,
       diskFullError: (proposal) => observer.diskFullError?.(proposal) ?? errors.noSpace(),
+      quotaLeftBytes: () => observer.quotaLeftBytes?.() ?? Number.POSITIVE_INFINITY,
       isBehind: () => this.#source?.isBehind?.() ?? false,
       onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
       onWritten: (index) => this.#source?.entriesWritten?.(index),

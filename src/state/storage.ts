@@ -50,6 +50,8 @@ export interface StorageOptions {
   readonly proposals: Proposals;
   readonly diskFullError: DiskAdmissionOptions["diskFullError"];
   readonly stores: Pick<BackendPair, "createTemporaryFile">;
+  /** Returns the unused part of the quota; Infinity without a quota. */
+  readonly quotaLeftBytes: () => number;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
   /** Called with true when the overlay exceeds its limit, and with false when it has capacity again. */
@@ -86,6 +88,8 @@ export class Storage {
       options;
     const whenFull = (error: Error) =>
       settings.isOffline ? Promise.reject(error) : diskSpace.whenFull(error);
+    const spareBytes = () =>
+      diskSpace.isFull ? 0 : (backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY);
     this.backend = backend;
     this.store = store;
     this.#clock = clock;
@@ -117,6 +121,7 @@ export class Storage {
       pace: settings.compactionPace,
       isOffline: settings.isOffline,
       releaseHolds: () => void this.snapshots.spoolAll(),
+      freeBytes: () => Math.min(options.quotaLeftBytes(), spareBytes()),
       before: (revision, signal) => this.hashes.compute(revision, signal),
       backend,
       store,
@@ -135,6 +140,7 @@ export class Storage {
     this.snapshots = new SnapshotFactory({
       backend,
       createTemporaryFile: stores.createTemporaryFile?.bind(stores),
+      spareBytes,
       holdWrites: () => this.writer.hold(),
       holdCompaction: () => this.compaction.hold(),
       runSteps: scheduler.run.bind(scheduler),

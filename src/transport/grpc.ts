@@ -31,8 +31,16 @@ export interface Peer extends RemoteEnd {
 /** Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's authority. */
 export type OriginCheck = (origin: string, host: string | undefined, peer: Peer) => string | undefined;
 
-/** Produces a response message again, from its first byte. Undefined marks a point at which it may pause. */
-export type Reread = () => Iterator<Uint8Array | undefined, void>;
+/** Keeps the data of a response message available until `release` is called. */
+export interface ResponseSource {
+  /** Produces the message from its first byte. Undefined marks a point at which it may pause. */
+  read(): Iterator<Uint8Array | undefined, void>;
+  /** Idempotent. */
+  release(): void;
+}
+
+/** Opens the source of a response. The method that receives it calls it before returning, or never. */
+export type Reread = () => ResponseSource;
 
 /**
  * One call, as seen by its handler. Writes are ignored after `respond`, `end` or `fail`, or once `cancelled`

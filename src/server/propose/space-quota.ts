@@ -43,6 +43,12 @@ export class SpaceQuota {
     return inUseBytes + slackBytes + this.#options.bufferedBytes();
   }
 
+  /** The unused part of the quota; Infinity if the quota is disabled. */
+  get leftBytes(): number {
+    const { quotaBytes } = this.#options;
+    return quotaBytes < 0 ? Number.POSITIVE_INFINITY : quotaBytes - this.usedBytes;
+  }
+
   logQuota(): void {
     const { quotaBytes, logger } = this.#options;
     const bytes = { "quota-name": "v3-applier", "quota-size-bytes": quotaBytes };

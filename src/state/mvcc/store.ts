@@ -52,7 +52,7 @@ import {
   readRevision,
 } from "./read/range.ts";
 import { ReadPins } from "./read/read-pins.ts";
-import { ReadView } from "./read/read-view.ts";
+import { type ReadPin, ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, LeaseLookup, RevisionHash, RevokedKeys } from "./types.ts";
@@ -218,6 +218,17 @@ export class MvccStore {
     isStreamed = false,
   ): Batches<RangeTotals & { readonly revision: Revision }> {
     return this.#read(request.revision, (view) => readRange(view, request, options), isStreamed);
+  }
+
+  /**
+   * Streams a range again, at `request.revision`. That revision may be compacted as long as `pin`, from `ReadPins.retain`, holds it.
+   * @throws EtcdError ErrCompacted.
+   */
+  *repeatRange(request: RangeRequest, options: BatchOptions, pin: ReadPin): Batches<RangeTotals> {
+    if (!this.#pins.has(pin)) return yield* this.rangeBatches(request, options, true);
+
+    const read = { revision: pin.revision, isStreamed: true };
+    return yield* this.#pins.read(read, (view) => readRange(view, request, options));
   }
 
   /** Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or `countOnly`. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer, type TestServer } from "../../../test/framework/test-server.ts";
+import { startTestServer, type TestServer, testSettings } from "../../../test/framework/test-server.ts";
 import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -146,6 +146,29 @@ describe("a snapshot of a running server", () => {
     );
     await receive(Number.POSITIVE_INFINITY);
     assert.deepEqual(finish((await storeFrom(Buffer.concat(received))).hashByRevision(0)), hash);
+    await stop(test);
+  });
+
+  it("releases its temporary file before the disk is full", async () => {
+    const disk = new FaultDisk();
+    await disk.makeDir("/tmp");
+    const { test, receive } = await compactDuringSnapshot(() => disk.open("/tmp/spool", "create"));
+    const { backend } = test.server.machine.storage;
+    const sizes = backend.sizes();
+    backend.sizes = () => ({ ...sizes, spareBytes: 1_000_000 });
+    await test.pass(1000);
+    await assert.rejects(receive(2), /the disk is nearly full/);
+    await stop(test);
+  });
+
+  it("does not let compacted versions fill the quota", async () => {
+    const test = await startTestServer({ settings: { ...testSettings, quotaBackendBytes: 20_000_000 } });
+    await open(test);
+    for (let i = 0; i < 30; i++) {
+      await test.put("key", "x".repeat(1_000_000));
+      await compact(test, test.server.store.revision);
+    }
+    assert.equal(test.server.store.revision, 31);
     await stop(test);
   });
 

@@ -29,6 +29,8 @@ const waitingMax = 1000;
  * use.
  */
 const idleMsMax = 10 * 60_000;
+/** A spooled snapshot is aborted if the spare disk space is less than this and than half of its file. */
+const spareBytesMin = 64 * 1024 * 1024;
 
 export interface DatabaseSnapshot {
   /** The backend position at which the snapshot was taken. */
@@ -68,6 +70,8 @@ export interface SnapshotFactoryOptions {
     isCancelled: () => boolean,
   ) => void;
   readonly monotonicMs: () => number;
+  /** Returns the free disk space that new data may take. */
+  readonly spareBytes?: () => number;
   /** As `BackendPair.createTemporaryFile`. */
   readonly createTemporaryFile?: ((bytes: number) => Promise<DiskFile>) | undefined;
 }
@@ -130,12 +134,27 @@ export class SnapshotFactory {
     }
   }
 
-  /** Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use. */
+  /**
+   * Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use, and spooled ones if
+   * the store needs their disk space.
+   */
   tick(nowMs: number): void {
     this.#dropCancelled();
+    this.#releaseDiskSpace();
     const { compactRevision, compactedRevision } = this.#options.backend.position;
     if (compactedRevision >= compactRevision && this.#open.size < snapshotsMax) return;
     for (const hold of this.#open) if (nowMs - hold.usedMs > idleMsMax) hold.abort(errors.timeout());
+  }
+
+  #releaseDiskSpace(): void {
+    for (const hold of this.#open) {
+      if (hold.spoolBytes === 0) continue;
+      const spareBytes = this.#options.spareBytes?.() ?? Number.POSITIVE_INFINITY;
+      if (spareBytes >= Math.min(spareBytesMin, hold.spoolBytes / 2)) continue;
+
+      const text = "etclite: snapshot aborted because the disk is nearly full; free disk space and retry it";
+      hold.abort(new EtcdError(GrpcCode.aborted, text));
+    }
   }
 
   /**
@@ -225,6 +244,8 @@ class SnapshotHold {
   #error: EtcdError | undefined;
   /** When the snapshot was created or last read. */
   usedMs: number;
+  /** The final size of the temporary file; 0 without one. */
+  spoolBytes = 0;
 
   constructor(reader: SnapshotReader, monotonicMs: () => number, onClose: () => void) {
     this.reader = reader;
@@ -277,6 +298,7 @@ class SnapshotHold {
     this.#source = undefined;
     this.#spool = new SnapshotSpool(await createFile(this.#unsentBytes));
     if (this.#closed) return this.#spool.close();
+    this.spoolBytes = this.#unsentBytes;
     await this.#spool.fill(source, run);
     this.#release?.();
     this.#release = undefined;

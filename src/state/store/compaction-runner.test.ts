@@ -11,19 +11,22 @@ import { rangeRequest } from "../mvcc/testing/requests.ts";
 import { CompactionRunner } from "./compaction-runner.ts";
 
 /** Starts a compaction at revision 10 while a read needs revision 5. */
-function setUp() {
+function setUp(freeBytes = 90e6) {
+  const disk = { freeBytes };
   const clock = new FakeClock();
   const store = {
     oldestReadRevision: 5 as Revision,
+    preemptions: 0,
+    expireSlowReads: () => store.preemptions++,
     expireReads: (before: Revision) => {
       store.oldestReadRevision = before;
     },
   };
   const position = { compactRevision: 10, compactedRevision: 0 };
   const compactedMs: number[] = [];
-  const compact = async () => {
+  const compact = async (revision: number) => {
     compactedMs.push(clock.monotonicMs());
-    position.compactedRevision = 10;
+    position.compactedRevision = revision;
     return { removed: 1 };
   };
   const runner = new CompactionRunner({
@@ -32,12 +35,13 @@ function setUp() {
     clock,
     logger: silentLogger,
     releaseHolds: () => {},
+    freeBytes: () => disk.freeBytes,
     whenFull: () => Promise.reject(new Error("not full")),
     onFatal: assert.ifError,
     onFinished: () => {},
   });
   runner.poke();
-  return { clock, store, compactedMs };
+  return { clock, store, compactedMs, disk, position };
 }
 
 describe("a compaction blocked by a read", () => {
@@ -51,9 +55,38 @@ describe("a compaction blocked by a read", () => {
     assert.ok(compactedMs[0]! <= 1050, `${compactedMs[0]} ms`);
   });
 
-  it("expires the read after 30 seconds", async () => {
+  it("does not wait for reads that only a later compaction passes", async () => {
+    const { clock, store, position } = setUp();
+    position.compactRevision = 20;
+    store.oldestReadRevision = 12 as Revision;
+    await clock.advance(100);
+    assert.equal(position.compactedRevision, 10);
+  });
+
+  it("preempts slow reads once writes have used a third of the free space, and any read after 30 seconds", async () => {
+    const { clock, store, disk, compactedMs } = setUp();
+    disk.freeBytes = 61e6;
+    await clock.advance(5000);
+    assert.equal(store.preemptions, 0);
+
+    disk.freeBytes = 59e6;
+    await clock.advance(100);
+    assert.equal(store.preemptions, 1);
+    assert.deepEqual(compactedMs, []);
+
+    await clock.advance(25_000);
+    assert.equal(compactedMs.length, 1);
+  });
+
+  it("preempts slow reads if the store is too full to grow", async () => {
+    const { clock, store } = setUp(1000);
+    await clock.advance(1100);
+    assert.equal(store.preemptions, 1);
+  });
+
+  it("expires the read after ten minutes", async () => {
     const { clock, store, compactedMs } = setUp();
-    await clock.advance(29_900);
+    await clock.advance(599_900);
     assert.deepEqual(compactedMs, []);
     await clock.advance(200);
     assert.equal(store.oldestReadRevision, 10);
@@ -82,6 +115,7 @@ describe("a physical compaction", () => {
       clock,
       logger: silentLogger,
       releaseHolds: () => {},
+      freeBytes: () => Number.POSITIVE_INFINITY,
       whenFull: () => Promise.reject(new Error("not full")),
       onFatal: assert.ifError,
       onFinished: () => {},
@@ -117,6 +151,7 @@ describe("a physical compaction", () => {
         while (!hash.next().done);
       },
       releaseHolds: () => {},
+      freeBytes: () => Number.POSITIVE_INFINITY,
       whenFull: () => Promise.reject(new Error("not full")),
       onFatal: (error) => failures.push(error),
       onFinished: () => {},

@@ -2,6 +2,8 @@
  * Runs physical compaction. Once a compact revision is in the backend and no read needs an earlier revision,
  * the backend removes superseded versions in the background. A compaction interrupted by a crash resumes at
  * the next start.
+ *
+ * Slow readers may delay a compaction until it is urgent: a caller waits for it, or the store is running out of space.
  */
 
 import { errors } from "../../codec/errors/table.ts";
@@ -15,14 +17,29 @@ import { BackendCorruptError, isStoreFull } from "../../storage/backend/errors.t
 import type { MvccStore } from "../mvcc/store.ts";
 
 /**
- * How long a read at a compacted revision may continue before it fails with `compacted`. etcd never fails
- * such reads, so the limit is meant to affect only stalled readers.
+ * How long a read at a compacted revision may continue before it fails with `compacted`: normally, and if the
+ * compaction is urgent. etcd never fails such reads, and a list over a slow link takes minutes.
  */
-const readGraceMs = 30_000;
+const readGraceMs = { normal: 10 * 60_000, urgent: 30_000 };
 /** Interval between checks for such reads. */
 const pollIntervalMs = 20;
-/** While a caller waits for a physical compaction, slow readers are preempted at this interval. */
+/** While a compaction is urgent, slow readers are preempted at this interval. */
 const preemptIntervalMs = 1_000;
+/** The fraction of the free space that writes may use up during a delay. The rest must last until the compaction ends. */
+const delayFraction = 1 / 3;
+/** With less free space, a compaction is urgent even if the store does not grow, because writes may be failing already. */
+const freeBytesMin = 8 * 1024 * 1024;
+
+/** A compaction that waits for readers. */
+interface Delay {
+  /** Later compactions do not raise it, or overlapping readers could extend the delay forever. */
+  readonly revision: Revision;
+  readonly startMs: number;
+  /** The free space at `startMs`. */
+  readonly freeBytes: number;
+  /** The earliest time of the next preemption. */
+  preemptMs: number;
+}
 
 export interface CompactionPaceSettings {
   /** Versions removed between two sleeps. */
@@ -41,8 +58,10 @@ export interface CompactionRunnerOptions {
   readonly isOffline?: boolean | undefined;
   /** Awaited before any version is removed for `revision`. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
-  /** Requests that the callers of `hold` release it soon, because a physical compaction is waiting. */
+  /** Requests that the callers of `hold` release it soon, because an urgent compaction is waiting. */
   readonly releaseHolds: () => void;
+  /** Returns by how much the store can grow before it reaches the quota or fills the disk. May be Infinity. */
+  readonly freeBytes: () => number;
   /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
   /** Called when corruption has stopped a compaction. */
@@ -59,10 +78,11 @@ export class CompactionRunner {
   #wakeUp: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #startBytes = 0;
-  #waiting = false;
+  #isDiskFull = false;
   /** The compaction that corruption has stopped. The next compaction tries again. */
   #failed: { readonly revision: Revision; readonly error: Error } | undefined;
-  #preemptTimer: Timer | undefined;
+  #delay: Delay | undefined;
+  #pollTimer: Timer | undefined;
   /** Number of active holds, which keep the history unchanged. */
   #holds = 0;
   #waiters: { revision: number; resolve: () => void; reject: (error: Error) => void }[] = [];
@@ -84,30 +104,13 @@ export class CompactionRunner {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ revision, resolve, reject });
       this.poke();
-      this.#preemptLater();
-    });
-  }
-
-  #preemptLater(): void {
-    if (this.#preemptTimer !== undefined || this.#waiters.length === 0 || this.#abort.aborted) return;
-    const { backend, store, clock, releaseHolds } = this.#options;
-    this.#preemptTimer = clock.after(preemptIntervalMs, () => {
-      this.#preemptTimer = undefined;
-      if (this.#waiters.length === 0) return;
-      // Do not preempt while a compaction is running: it waits for no reader, and its own hash computation is
-      // a read that must not expire.
-      if (!this.#running) {
-        store.expireSlowReads(backend.position.compactRevision);
-        if (this.#holds > 0) releaseHolds();
-      }
-      this.#preemptLater();
     });
   }
 
   /** Starts a compaction if one is due. Call at startup and after each memtable is written. */
   poke(): void {
     const { compactRevision, compactedRevision } = this.#options.backend.position;
-    if (this.#running || this.#waiting || this.#abort.aborted) return;
+    if (this.#running || this.#isDiskFull || this.#abort.aborted) return;
     if (compactRevision <= 0 || compactedRevision >= compactRevision) {
       this.#wake();
       return;
@@ -116,9 +119,15 @@ export class CompactionRunner {
       for (const { reject } of this.#waiters.splice(0)) reject(this.#failed.error);
       return;
     }
-    if (this.#holds > 0) return;
-    if (this.#options.store.oldestReadRevision < compactRevision) this.#waitForReads(compactRevision);
-    else this.#running = this.#run(compactRevision);
+
+    this.#pollTimer?.cancel();
+    const revision = this.#delay?.revision ?? compactRevision;
+    if (this.#holds > 0 || this.#options.store.oldestReadRevision < revision) {
+      this.#waitForReaders(revision);
+      return;
+    }
+    this.#delay = undefined;
+    this.#running = this.#run(revision);
   }
 
   /** Waits for a running compaction, then blocks further ones until the returned function is called. */
@@ -137,35 +146,46 @@ export class CompactionRunner {
   async stop(): Promise<void> {
     this.#abort.aborted = true;
     this.#wakeUp?.();
-    this.#preemptTimer?.cancel();
+    this.#pollTimer?.cancel();
     for (const { reject } of this.#waiters) reject(errors.stopped());
     this.#waiters = [];
     await this.#running;
   }
 
-  #waitForReads(revision: Revision): void {
-    const { clock, store } = this.#options;
-    const deadlineMs = clock.monotonicMs() + readGraceMs;
-    const poll = () => {
-      const isLate = clock.monotonicMs() >= deadlineMs;
-      if (store.oldestReadRevision < revision && !isLate && !this.#abort.aborted) {
-        clock.after(pollIntervalMs, poll);
-        return;
-      }
-      this.#waiting = false;
-      if (isLate) store.expireReads(revision);
-      this.poke();
+  /** Preempts the readers that may no longer delay the compaction at `revision`, and schedules the next check. */
+  #waitForReaders(revision: Revision): void {
+    const { clock, store, freeBytes, releaseHolds } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#delay ??= {
+      revision,
+      startMs: nowMs,
+      freeBytes: freeBytes(),
+      preemptMs: nowMs + preemptIntervalMs,
     };
-    this.#waiting = true;
-    poll();
+    const delay = this.#delay;
+    // The release of a hold calls `poke`, but the end of a read does not.
+    this.#pollTimer = clock.after(this.#holds > 0 ? preemptIntervalMs : pollIntervalMs, () => this.poke());
+
+    const isUrgent = this.#waiters.length > 0 || this.#isShortOfSpace(delay);
+    const graceMs = isUrgent ? readGraceMs.urgent : readGraceMs.normal;
+    if (nowMs - delay.startMs >= graceMs) store.expireReads(revision);
+    if (!isUrgent || nowMs < delay.preemptMs) return;
+
+    delay.preemptMs = nowMs + preemptIntervalMs;
+    store.expireSlowReads(revision);
+    if (this.#holds > 0) releaseHolds();
+  }
+
+  #isShortOfSpace(delay: Delay): boolean {
+    return this.#options.freeBytes() < Math.max(freeBytesMin, (1 - delayFraction) * delay.freeBytes);
   }
 
   /** Progress so far is kept, and the next run resumes from there. */
   #waitForDiskSpace(error: Error): void {
-    this.#waiting = true;
+    this.#isDiskFull = true;
     this.#options.whenFull(error).then(
       () => {
-        this.#waiting = false;
+        this.#isDiskFull = false;
         this.poke();
       },
       () => {},

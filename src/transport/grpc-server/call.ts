@@ -464,6 +464,11 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.#listeners.drained(this.#plan.service.onError);
   }
 
+  override closeLocal(): void {
+    this.#spill?.stop();
+    super.closeLocal();
+  }
+
   onDrain(callback: () => void): void {
     this.#listeners ??= new CallListeners();
     this.#listeners.onDrain.push(callback);

@@ -1,7 +1,7 @@
 import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { Account } from "../admission/account.ts";
-import type { Reread } from "../grpc.ts";
+import type { Reread, ResponseSource } from "../grpc.ts";
 
 /** The memory that a paused read holds. */
 const readAheadBytes = 64 * 1024;
@@ -13,7 +13,7 @@ export interface SpillTarget {
   readonly account: Account;
   readonly clock: YieldClock;
   send(bytes: Uint8Array, isLast: boolean): void;
-  /** The response cannot be completed, for example because its revision has been compacted. */
+  /** The response cannot be completed, for example because an urgent compaction has removed its revision. */
   abort(): void;
 }
 
@@ -22,11 +22,11 @@ export interface SpillTarget {
  * read again one batch at a time, as the client reads.
  */
 export class SpilledResponse {
-  readonly #reread: Reread;
+  readonly #source: ResponseSource;
   readonly #totalBytes: number;
   readonly #target: SpillTarget;
   /** The read in progress, and the bytes that it has produced. */
-  #batches: ReturnType<Reread> | undefined = undefined;
+  #batches: ReturnType<ResponseSource["read"]> | undefined = undefined;
   #readBytes = 0;
   /** Bytes that have been passed to the target. */
   #sentBytes: number;
@@ -35,7 +35,7 @@ export class SpilledResponse {
 
   /** The first `sentBytes` of the message's `totalBytes` have been passed to `target`. */
   constructor(reread: Reread, sentBytes: number, totalBytes: number, target: SpillTarget) {
-    this.#reread = reread;
+    this.#source = reread();
     this.#sentBytes = sentBytes;
     this.#totalBytes = totalBytes;
     this.#target = target;
@@ -81,7 +81,7 @@ export class SpilledResponse {
 
   #step(): void {
     if (this.#batches === undefined) this.#target.account.charge(readAheadBytes);
-    this.#batches ??= this.#reread();
+    this.#batches ??= this.#source.read();
     const step = this.#batches.next();
     const batch = step.value ?? new Uint8Array(0);
     const bytes = batch.subarray(Math.min(this.#sentBytes - this.#readBytes, batch.length));
@@ -101,10 +101,11 @@ export class SpilledResponse {
     this.#target.account.charge(-readAheadBytes);
   }
 
-  /** Releases the read, because the stream has closed. */
+  /** Releases the read and its source, because the stream has closed. */
   stop(): void {
     this.#sentBytes = this.#totalBytes;
     this.#cancelWait?.();
     this.#endRead();
+    this.#source.release();
   }
 }

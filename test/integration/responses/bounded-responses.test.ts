@@ -78,15 +78,16 @@ describe("unread responses", () => {
 
   const request = async (init: RangeInit) => (await bodyOf(init)).length;
 
-  /** Compacts past every read in progress, and expires them as compaction does to readers that hold it up for too long. */
-  async function compact(): Promise<void> {
+  /** Compacts past every read in progress. With `isUrgent`, expires them as such a compaction does. */
+  async function compact({ isUrgent = true } = {}): Promise<void> {
     const { store } = server.server;
     await server.fill("b", 1);
     const client = await server.readingClient();
     const request = createMessage(CompactionRequestSchema, { revision: BigInt(store.revision) });
     client.unary(1, "/etcdserverpb.KV/Compact", toBinary(CompactionRequestSchema, request));
     await client.response(1);
-    store.expireReads(store.revision);
+    await server.server.machine.storage.writer.flush();
+    if (isUrgent) store.expireReads(store.revision);
   }
 
   before(async () => {
@@ -230,7 +231,7 @@ describe("unread responses", () => {
     });
   }
 
-  it("give their memory back at the limit, and are still delivered intact", async () => {
+  it("give their memory back at the limit, and are still delivered intact after a compaction", async () => {
     const slow = [await server.stalledClient(), await server.stalledClient()];
     const message = rangeMessage(all("l"));
     const expected = await bodyOf(all("l"));
@@ -240,14 +241,17 @@ describe("unread responses", () => {
     await waitFor("both responses", () => slow.every(({ frames }) => frames.some(({ type }) => type === 1)));
     await server.fill("l", 1, 5);
     await waitFor("the memory to be taken back", () => server.usedBytes < limits.serverBytes);
+    await compact({ isUrgent: false });
     for (const client of slow) {
       server.read(client);
       assert.ok((await client.response(1)).body.equals(expected));
     }
+    const { backend, store } = server.server.machine.storage;
+    await waitFor("the compaction", () => backend.position.compactedRevision === store.compactRevision);
     await waitFor("all memory to be released", () => server.usedBytes === 0);
   });
 
-  it("are never in memory as a whole if they exceed the budget, and end if their revision is compacted", async () => {
+  it("are never in memory as a whole if they exceed the budget, and end at an urgent compaction", async () => {
     await server.fill("m", 300, largeValueBytes);
     const both = { key: text("l"), rangeEnd: text("n"), limit: 490n };
     const response = fromBinary(RangeResponseSchema, grpcMessages(await bodyOf(both))[0]!);

@@ -22,6 +22,7 @@ import {
   hasRevisionFilters,
   isKeyOrdered,
 } from "../../../state/mvcc/read/range.ts";
+import type { ReadPins } from "../../../state/mvcc/read/read-pins.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/grpc.ts";
@@ -141,7 +142,8 @@ class RangeCall {
     const server = this.#server;
     const [head, tail] = [encodeHeader(server.header()), encodeRangeEnd({ count: 1, more: false })];
     const parts = [head, ...encodeRangeRow({ ...kv, value: ownBytes(kv.value) }), tail];
-    const reread = rereadOf(server, this.#request, { head, tail, revision: server.store.revision });
+    const { revision, pins } = server.store;
+    const reread = rereadOf(server, this.#request, { head, tail, revision, pins });
     this.#call.respondParts(parts, reread);
     return parts.reduce((bytes, { length }) => bytes + length, 0);
   }
@@ -204,6 +206,8 @@ interface EncodedResponse {
   readonly bytes: number;
   /** The revision in the header. */
   readonly revision: Revision;
+  /** The pins of the store in which the read started. A snapshot may replace that store. */
+  readonly pins: ReadPins;
 }
 
 /** Reads and encodes a range. If the rows exceed `keptBytesMax`, it drops them and only measures the range. */
@@ -215,13 +219,22 @@ function* encodeRows(
 ): Steps<EncodedResponse> {
   const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
   const meter = (bytes: number) => reservation.add(bytes);
+  const { pins } = server.store;
   const kept = yield* rowsWithin(server, request, { ...sizes, meter }, keptBytesMax);
   const range = kept ?? (yield* server.store.measureRange(request));
   checkNotStale(server, caller);
   // The read may have started later than the call, so the header uses the revision that was read.
   const { rows, bytes, revision } = range;
   const [head, tail] = [encodeHeader(server.headerAt(revision)), encodeRangeEnd(range)];
-  return { head, batches: kept?.batches, tail, rows, bytes: head.length + bytes + tail.length, revision };
+  return {
+    head,
+    batches: kept?.batches,
+    tail,
+    rows,
+    bytes: head.length + bytes + tail.length,
+    revision,
+    pins,
+  };
 }
 
 function* rowsWithin(server: RpcServer, request: RangeRequest, options: BatchOptions, bytesMax: number) {
@@ -235,12 +248,18 @@ function* rowsWithin(server: RpcServer, request: RangeRequest, options: BatchOpt
 function rereadOf(
   server: RpcServer,
   request: RangeRequest,
-  { head, tail, revision }: Pick<EncodedResponse, "head" | "tail" | "revision">,
+  { head, tail, revision, pins }: Pick<EncodedResponse, "head" | "tail" | "revision" | "pins">,
 ): Reread {
-  return function* () {
+  return () => {
     const pinned = request.revision > 0 ? request : { ...request, revision };
-    yield head;
-    for (const batch of server.store.rangeBatches(pinned, smallBatches, true)) yield batch?.bytes;
-    yield tail;
+    const pin = pins.retain(pinned.revision as Revision);
+    return {
+      *read() {
+        yield head;
+        for (const batch of server.store.repeatRange(pinned, smallBatches, pin)) yield batch?.bytes;
+        yield tail;
+      },
+      release: () => pins.release(pin),
+    };
   };
 }

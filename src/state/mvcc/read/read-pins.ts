@@ -18,6 +18,8 @@ export class ReadPins {
   readonly #layers: Layers;
   readonly #pins = new Set<ReadPin>();
   #isClosed = false;
+  /** Reads below this revision may have lost their pins. */
+  #expiredBefore = 0;
 
   constructor(layers: Layers) {
     this.#layers = layers;
@@ -57,6 +59,21 @@ export class ReadPins {
     return pin;
   }
 
+  /**
+   * Pins the revision of a read that has ended in the current step, so that the read can be repeated. The pin expires like
+   * that of a streamed read, and is released from the start if the read's own pin may have expired.
+   */
+  retain(revision: Revision): ReadPin {
+    const pin = this.hold(revision, revision, true);
+    if (revision < this.#expiredBefore) this.release(pin);
+    return pin;
+  }
+
+  /** Whether `pin` belongs to this store and has not been released. */
+  has(pin: ReadPin): boolean {
+    return this.#pins.has(pin);
+  }
+
   release(pin: ReadPin): void {
     pin.revision = Number.POSITIVE_INFINITY as Revision;
     this.#pins.delete(pin);
@@ -78,6 +95,7 @@ export class ReadPins {
 
   /** Releases the pins of reads whose revision is below `before`. */
   expire(before: Revision): void {
+    this.#expiredBefore = Math.max(this.#expiredBefore, before);
     for (const pin of this.#pins) if (pin.expiresAfter < before) this.release(pin);
   }
 
@@ -86,6 +104,7 @@ export class ReadPins {
    * a step since the previous call.
    */
   expireSlow(before: Revision): void {
+    this.#expiredBefore = Math.max(this.#expiredBefore, before);
     for (const pin of this.#pins) {
       if (pin.expiresAfter < before && (pin.isStreamed || !pin.hasAdvanced)) this.release(pin);
       pin.hasAdvanced = false;
