@@ -20,12 +20,38 @@ export class IterationBudget {
   readonly #clock: BudgetClock;
   /** Undefined until the budget is first checked in this iteration. */
   #endMs: number | undefined;
+  #slowCalls = 0;
+  #requestedPauseMs = 0;
   readonly #end = (): void => {
     this.#endMs = undefined;
   };
 
   constructor(clock: BudgetClock) {
     this.#clock = clock;
+  }
+
+  /**
+   * The number of calls so far that took far longer than usual, such as reads from a slow disk. A loop that checks
+   * the budget only every few items must also check it when this number has changed.
+   */
+  get slowCalls(): number {
+    return this.#slowCalls;
+  }
+
+  /** Counts such a call. If the budget has not started yet, it starts with the call, at `startMs`. */
+  recordSlowCall(startMs: number): void {
+    this.#slowCalls++;
+    this.leftMs(startMs);
+  }
+
+  /** The total of all calls to `requestPause`. Work that can wait pauses for the amount by which it has raised this. */
+  get requestedPauseMs(): number {
+    return this.#requestedPauseMs;
+  }
+
+  /** Requests a pause of the running work, because it has blocked the event loop and the disk. */
+  requestPause(pauseMs: number): void {
+    this.#requestedPauseMs += pauseMs;
   }
 
   /**

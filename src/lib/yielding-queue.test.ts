@@ -21,6 +21,16 @@ describe("YieldingQueue", () => {
     assert.equal(clock.pendingCallbacks, 0);
   });
 
+  it("yields directly after an item that waited for the disk", () => {
+    const clock = new FakeClock();
+    const done: number[] = [];
+    forEachYielding(numbers(0, 20), clock, (n) => {
+      done.push(n);
+      if (n === 2) clock.iterationBudget.recordSlowCall(clock.monotonicMs() - 10);
+    });
+    assert.deepEqual(done, [0, 1, 2]);
+  });
+
   it("yields to the event loop and processes each item once, in order", () => {
     const clock = slowClock();
     const done: number[] = [];

@@ -47,10 +47,12 @@ export class YieldingQueue<T> {
 
   #runBatch(): void {
     const clock = this.#clock;
+    const { slowCalls } = clock.iterationBudget;
     let done = 0;
     try {
       while (!this.isEmpty) {
-        if (done > 0 && done % itemsPerClockCheck === 0 && clock.iterationBudget.isOver()) return;
+        const isCheckDue = done % itemsPerClockCheck === 0 || clock.iterationBudget.slowCalls !== slowCalls;
+        if (done > 0 && isCheckDue && clock.iterationBudget.isOver()) return;
         done++;
         this.#run(this.#items[this.#next++]!);
       }

@@ -165,3 +165,25 @@ describe("CooperativeScheduler", () => {
     assert.equal(scheduler.active, 0);
   });
 });
+
+describe("jobs that wait for the disk", () => {
+  it("pause one after the other, and do not delay other jobs", async () => {
+    const clock = new FakeClock();
+    const scheduler = new CooperativeScheduler(clock);
+    const finished: string[] = [];
+    function* job(name: string, pauseMs: number) {
+      clock.iterationBudget.requestPause(pauseMs);
+      yield;
+      finished.push(name);
+    }
+    clock.readCostMs = 0.4;
+    for (const steps of [job("first", 100), job("second", 100), job("cached", 0)])
+      void scheduler.toPromise(steps);
+
+    for (const expected of [["cached"], ["cached", "first"], ["cached", "first", "second"]]) {
+      await clock.advance(80);
+      for (let i = 0; i < 3; i++) clock.runIteration();
+      assert.deepEqual(finished, expected);
+    }
+  });
+});

@@ -27,6 +27,8 @@ const shareMaxMs = 5;
 const sliceMs = 0.35;
 /** A job counts as short until it has run this many slices. */
 const shortSlices = 8;
+/** Limits the pause that one step earns by waiting for the disk. */
+const diskPauseMsMax = 500;
 
 /** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
@@ -61,6 +63,8 @@ export class CooperativeScheduler {
   #lastIterationEndMs: number | undefined;
   /** Number of paused jobs. */
   #waiting = 0;
+  /** When the last pause for the disk ends. Such pauses do not overlap, or other jobs would fill them. */
+  #diskPauseEndMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -166,6 +170,8 @@ export class CooperativeScheduler {
    */
   #runSlice(job: Job, endMs: number): boolean {
     const { gate } = job;
+    const { iterationBudget } = this.#clock;
+    const { requestedPauseMs } = iterationBudget;
     job.slices++;
     do {
       if (job.isCancelled()) return true;
@@ -180,7 +186,17 @@ export class CooperativeScheduler {
         return true;
       }
     } while (this.#clock.monotonicMs() < endMs);
-    return false;
+
+    const pauseMs = Math.min(iterationBudget.requestedPauseMs - requestedPauseMs, diskPauseMsMax);
+    if (pauseMs === 0) return false;
+    this.#pauseForDisk(job, pauseMs);
+    return true;
+  }
+
+  #pauseForDisk(job: Job, pauseMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#diskPauseEndMs = Math.max(this.#diskPauseEndMs, nowMs) + pauseMs;
+    this.#clock.after(this.#diskPauseEndMs - nowMs, this.#pause(job));
   }
 
   /** Counts the job as paused and returns the function that resumes it. */

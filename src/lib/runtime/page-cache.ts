@@ -30,3 +30,8 @@ export async function dropCachedPages(file: FileHandle, from = 0): Promise<void>
     await nextIteration();
   }
 }
+
+/** Returns a counter that increases when a read of this process misses the page cache, or undefined if the runtime has none. */
+export function diskReadCount(): number | undefined {
+  return process.resourceUsage?.().fsRead;
+}

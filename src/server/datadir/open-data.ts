@@ -168,13 +168,16 @@ async function openLocked(
 }
 
 function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
-  const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
+  const systemBytes = systemMemory().bytes;
+  const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemBytes);
   return openBackendPair(dir, (storeDir, isBulkLoad) =>
     openBackend({
       kind: "sqlite",
       dir: storeDir,
       cacheBytes: readerCacheBytes,
       writerCacheBytes,
+      clock: systemClock,
+      warmBytesMax: systemBytes / 2,
       // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
       walBytesMax: reserveBytes / 2,
       quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,

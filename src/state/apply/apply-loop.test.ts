@@ -39,6 +39,15 @@ describe("apply loop", () => {
     assert.deepEqual(reported, [5, 6]);
   });
 
+  it("yields directly after an entry that waited for the disk", () => {
+    const { loop, clock } = setUp(({ index }) => {
+      if (index === 3) clock.iterationBudget.recordSlowCall(clock.monotonicMs() - 10);
+      return undefined;
+    });
+    loop.push(entries(1, 20));
+    assert.equal(loop.applied, 3);
+  });
+
   it("yields when its time budget is spent and continues in the next iteration", () => {
     const { loop, clock } = setUp(() => undefined);
     clock.readCostMs = 3;

@@ -138,6 +138,7 @@ export class ApplyLoop {
   #applyWithinBudget(): void {
     const { clock, applier, timer, entriesPerClockCheck = defaultEntriesPerClockCheck } = this.#options;
     if (!this.#steps) timer?.start(clock.monotonicMs());
+    const { slowCalls } = clock.iterationBudget;
     let sinceClockCheck = 0;
     while (this.#hasWork) {
       if (this.#steps) {
@@ -165,7 +166,8 @@ export class ApplyLoop {
         this.#applied = entry.index;
         this.#next++;
       }
-      if (++sinceClockCheck >= entriesPerClockCheck) {
+      sinceClockCheck++;
+      if (sinceClockCheck >= entriesPerClockCheck || clock.iterationBudget.slowCalls !== slowCalls) {
         sinceClockCheck = 0;
         const nowMs = clock.monotonicMs();
         timer?.record(nowMs);

@@ -151,6 +151,11 @@ export class MvccStore {
     return oldest === undefined || oldest > baseRevision ? baseRevision : oldest;
   }
 
+  /** @see Backend.slowReads */
+  get slowReads(): number {
+    return this.#layers.slowReads;
+  }
+
   /** Exposed for the watch hub, which pins the revision up to which it has delivered all events. */
   get pins(): ReadPins {
     return this.#pins;

@@ -274,6 +274,11 @@ export interface Backend {
    * `durable.appliedIndex` are not needed for recovery.
    */
   readonly durable: BackendPosition;
+  /**
+   * Increases with each read that was slow enough to have waited for the disk. A loop of reads must end its step when this
+   * changes. Such a call of `scanPart`, `count`, `history` or `keysOfLease` may have returned early. Absent without a disk.
+   */
+  readonly slowReads?: number;
 
   /**
    * Returns the latest version with modRevision <= atRevision, which may be a tombstone, or undefined if
@@ -320,7 +325,7 @@ export interface Backend {
   historySizes(after: HistoryPosition, limit: number): VersionSize[];
   /** Creates a prefetcher for a full scan of the history. Absent if the backend does not read from disk. */
   prefetchHistory?(content: HistoryContent): HistoryPrefetcher;
-  /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
+  /** Returns the live keys attached to `lease`, in key order, strictly after `after`. See `slowReads` for short results. */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
 
   /** The rows of a bucket in key order, strictly after `after`. */

@@ -39,6 +39,8 @@ export class Input implements FrameSink, TimerTarget {
   readonly #connection: InputConnection;
   readonly #reader: FrameReader;
   #ignoredBytes = 0;
+  /** `IterationBudget.slowCalls` at the start of the current chunk. */
+  #slowCalls = 0;
   #framesLeft = framesPerClockCheck;
   /** Unprocessed chunks left over from the previous iteration or received since. */
   #backlog: Buffer[] | undefined = undefined;
@@ -94,6 +96,7 @@ export class Input implements FrameSink, TimerTarget {
   }
 
   #handle(chunk: Buffer): void {
+    this.#slowCalls = this.#connection.environment.clock.iterationBudget.slowCalls;
     try {
       const at = this.preface.isDone ? 0 : this.preface.check(chunk);
       const handled = this.#reader.read(chunk, at);
@@ -116,9 +119,10 @@ export class Input implements FrameSink, TimerTarget {
       this.#isOverRate = account.mustPause && account.pause(() => this.onTimer());
       if (this.#isOverRate) return true;
     }
-    if (--this.#framesLeft > 0) return false;
-    this.#framesLeft = framesPerClockCheck;
     const { clock, timers } = this.#connection.environment;
+    this.#framesLeft--;
+    if (this.#framesLeft > 0 && clock.iterationBudget.slowCalls === this.#slowCalls) return false;
+    this.#framesLeft = framesPerClockCheck;
     return clock.iterationBudget.isOver() || this.#waitMs(timers.now()) > 0;
   }
 

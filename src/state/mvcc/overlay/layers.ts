@@ -38,6 +38,7 @@ export type ReadableBackend = Pick<
   | "history"
   | "historyDigests"
   | "prefetchHistory"
+  | "slowReads"
   | "keysOfLease"
   | "meta"
 >;
@@ -109,6 +110,11 @@ export class Layers {
     this.appliedTerm = position.appliedTerm;
     this.active = new Memtable(position.revision);
     this.#lastKey = unlessCorrupt(() => lastLiveKey(backend, position.revision));
+  }
+
+  /** @see Backend.slowReads */
+  get slowReads(): number {
+    return this.backend.slowReads ?? 0;
   }
 
   /** The latest revision that is read from the backend. Later revisions are in the memtables. */

@@ -8,7 +8,7 @@ import { keysPerStep, MergedScan } from "./merged-scan.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
 /** Backend rows counted per step. */
-const rowsPerStep = 8192;
+const rowsPerStep = 2048;
 /** Backend rows counted per segment of LiveCounts. Smaller segments make later counts cheaper. */
 const rowsPerSegment = 1024;
 /** Segments with an unknown count that are counted per step. */
@@ -33,10 +33,11 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
     if (since === undefined) return yield* countPast(view, span);
     const sum = layers.liveCounts.sum(span);
     if (typeof sum === "number") return sum - since;
+    const { slowReads } = layers;
     const isComplete = countAndRecord(layers, sum);
     // Avoid yielding in a short count, because its next step could be delayed until a client has read its
     // large responses.
-    if (!isComplete || segments % segmentsPerStep === 0) yield;
+    if (!isComplete || segments % segmentsPerStep === 0 || layers.slowReads !== slowReads) yield;
   }
 }
 

@@ -18,7 +18,7 @@ export interface SpanSource {
   /** Returns up to `limit` versions after `position`. An empty result marks the end. */
   read(position: HistoryPosition, limit: number): DiskSteps<DigestedVersion[]>;
   /** Hashes those of `versions` that belong in the hash. */
-  hash(versions: readonly DigestedVersion[]): PartialHash;
+  hash(versions: readonly DigestedVersion[]): Steps<PartialHash>;
 }
 
 export interface SpanLimits {
@@ -96,7 +96,7 @@ export class HashSpans {
         revision: last.modRevision,
         sub: last.sub,
         lastId: last.id!,
-        hash: source.hash(versions),
+        hash: yield* source.hash(versions),
         rows: versions.length,
         isStale: versions.some(({ version }) => version === 0),
       });
@@ -128,7 +128,7 @@ export class HashSpans {
     for (let position = after; ; ) {
       const page = yield* source.read(position, this.#limits.spanRows);
       const versions = page.filter(({ id }) => id! <= span.lastId);
-      span.hash = concatenated(span.hash, source.hash(versions));
+      span.hash = concatenated(span.hash, yield* source.hash(versions));
       span.rows += versions.length;
 
       const last = page.at(-1);

@@ -141,9 +141,7 @@ class Hasher {
       const page = this.#isCompactionHash
         ? this.#digests(position)
         : view.backend.history(position, rowsPerStep, bytesPerStep);
-      for (const version of page) {
-        if (version.modRevision <= view.baseRevision) this.#add(version);
-      }
+      yield* this.#addPage(page);
       const last = page[page.length - 1];
       if (last === undefined || last.modRevision > view.baseRevision) break;
       position = { revision: last.modRevision, sub: last.sub };
@@ -164,14 +162,27 @@ class Hasher {
         yield prefetcher?.before(position);
         return view.backend.historyDigests!(position, limit, bytesPerStep);
       },
-      hash: (versions) => {
-        this.#crc = 0;
-        this.#bytes = 0;
-        for (const version of versions) this.#add(version);
-        return { crc: this.#sum(), bytes: this.#bytes };
-      },
+      hash: (versions) => this.#hashPage(versions),
     };
     return spans.hash(source, this.#crc, this.#compactRevision, view.revision);
+  }
+
+  *#hashPage(page: readonly DigestedVersion[]): ReturnType<SpanSource["hash"]> {
+    this.#crc = 0;
+    this.#bytes = 0;
+    yield* this.#addPage(page);
+    return { crc: this.#sum(), bytes: this.#bytes };
+  }
+
+  /** Adds rows of the backend. Each may need a lookup. */
+  *#addPage(page: readonly DigestedVersion[]): Steps<void> {
+    const { layers, baseRevision } = this.#view;
+    const needsLookups = this.#changed === undefined && this.#compactRevision > 0;
+    const { slowReads } = layers;
+    for (const version of page) {
+      if (version.modRevision <= baseRevision) this.#add(version);
+      if (needsLookups && layers.slowReads !== slowReads) yield;
+    }
   }
 
   /** Reads a page of the history, without its large values if the backend has their digests. */

@@ -51,9 +51,11 @@ function* mergeWithBackend(view: ReadView, lease: LeaseId, overlay: readonly Bin
     !view.isRangeDeleted({ key, lease, modRevision: view.baseRevision, sub: 0 });
   let next = 0;
   for (let after: BinaryKey | undefined; ; yield) {
+    const { slowReads } = view.layers;
     // The index has no history, so compaction does not affect it and the view needs no pin.
     const page = view.layers.backend.keysOfLease(lease, after, keysPerStep);
-    const isLast = page.length < keysPerStep;
+    const mayHaveEndedEarly = page.length > 0 && view.layers.slowReads !== slowReads;
+    const isLast = page.length < keysPerStep && !mayHaveEndedEarly;
     after = page.at(-1);
 
     const merged: BinaryKey[] = [];

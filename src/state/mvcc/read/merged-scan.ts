@@ -85,7 +85,9 @@ export class MergedScan {
       let row = this.#nextRow < this.#rows.length ? this.#rows[this.#nextRow] : undefined;
       if (row === undefined && this.#rest !== undefined) {
         if (reads++ === readsPerStep) break;
+        const { slowReads } = this.#view.layers;
         this.#readBackend(this.#rest, this.#arenaFor(into));
+        if (this.#view.layers.slowReads !== slowReads) reads = readsPerStep;
         // A seek among very long keys reads several of them in full, which uses up the step.
         if ((this.#rows.at(-1)?.key.length ?? 0) > longKeyBytes) reads = readsPerStep;
         continue;

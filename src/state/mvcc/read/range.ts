@@ -314,9 +314,11 @@ function* inOtherOrder(
   for (let at = 0; at < rows; ) {
     const batch: Version[] = [];
     for (let bytes = 0; at < rows && batch.length < options.rows && bytes < options.bytes; at++) {
+      const { slowReads } = view.layers;
       const row = defersValues ? view.versionAt(sorted[at]!.key)! : sorted[at]!;
       bytes += row.key.length + (request.keysOnly ? 0 : row.value.length) + rowOverheadBytes;
-      if (batch.push(row) % 64 === 0) yield;
+      batch.push(row);
+      if (batch.length % 64 === 0 || view.layers.slowReads !== slowReads) yield;
     }
     yield encode(request, batch);
     if (at < rows) yield;

@@ -204,10 +204,11 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
       else needsPrevKv = true;
     });
     if (needsPrevKv) {
+      const { slowReads } = source;
       const length = unlessCorrupt(() => bytesWithPrevKv(event!)) ?? 0;
       prevKvBytes += length;
       prevKvsWeight += prevKvWeight(length);
-      weight += prevKvWeight(length);
+      weight += source.slowReads === slowReads ? prevKvWeight(length) : stepWeight;
     }
     if (++weight < stepWeight) continue;
     weight = 0;

@@ -5,7 +5,10 @@ import type { MvccStore } from "../store.ts";
 import type { EventBatch } from "./event-batch.ts";
 
 /** The part of the store that watchers read. */
-export type WatchSource = Pick<MvccStore, "revision" | "compactRevision" | "changes" | "keyValueAt" | "pins">;
+export type WatchSource = Pick<
+  MvccStore,
+  "revision" | "compactRevision" | "changes" | "keyValueAt" | "pins" | "slowReads"
+>;
 
 /** The watch ID of a response that applies to all watchers of its stream, or to none. */
 export const noWatchId = -1n;

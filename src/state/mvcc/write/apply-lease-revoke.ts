@@ -29,10 +29,12 @@ export function* writeLeaseRevoke(layers: Layers, lease: LeaseId): Steps<Revoked
     from = span.to;
 
     for (const key of keys) {
+      const { slowReads } = layers;
       // Verify the key's row now, so that corruption fails this entry instead of the write of the entire memtable.
       if (key > verifiedUpTo) layers.metadataWritten(key);
       remover.remove(key);
       if (firstKeys.length < revokedKeysListedMax) firstKeys.push(key);
+      if (layers.slowReads !== slowReads) yield;
     }
   }
   remover.end();

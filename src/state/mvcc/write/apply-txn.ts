@@ -121,8 +121,9 @@ export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): St
       continue;
     }
     if (op.kind !== "range") throw new Error("mvcc: read-only transaction contains a write");
+    const { slowReads } = view.layers;
     responses.push({ kind: "range", range: yield* reads.range(view, op.range), revision: view.revision });
-    if (responses.length % 32 === 0) yield;
+    if (responses.length % 32 === 0 || view.layers.slowReads !== slowReads) yield;
   }
   return { succeeded: plan.succeeded, responses, revision: view.revision };
 }
@@ -140,6 +141,7 @@ export function* runPlan(
   const responses: ResponseOp[] = [];
   let child = 0;
   for (const op of plan.ops) {
+    const { slowReads } = layers;
     switch (op.kind) {
       case "range": {
         const range = skipReads
@@ -170,7 +172,7 @@ export function* runPlan(
       default:
         throw new Error("mvcc: transaction contains an empty operation");
     }
-    if (responses.length % 32 === 0) yield;
+    if (responses.length % 32 === 0 || layers.slowReads !== slowReads) yield;
   }
   return { succeeded: plan.succeeded, responses, revision: 0 };
 }

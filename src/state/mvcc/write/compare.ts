@@ -25,8 +25,10 @@ type Comparable = Pick<Version, "createRevision" | "modRevision" | "version" | "
 /** Whether all comparisons hold at the view's revision. Stops at the first one that fails. */
 export function* comparesHold(view: ReadView, compares: readonly Compare[]): Steps<boolean> {
   for (const compare of compares) {
+    const { slowReads } = view.layers;
     const holds =
       compare.rangeEnd.length === 0 ? holdsForKey(view, compare) : yield* holdsForSpan(view, compare);
+    if (view.layers.slowReads !== slowReads) yield;
     if (!holds) return false;
   }
   return true;

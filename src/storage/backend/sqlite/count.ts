@@ -10,6 +10,7 @@ import type { DeletedReader } from "./deleted.ts";
 import { curColumns } from "./key-tables.ts";
 import { KeyCodec } from "./long-keys.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
+import type { ReadTimer } from "./read-timer.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
@@ -31,6 +32,7 @@ interface SpanStatements {
 }
 
 export class CountReader {
+  readonly #timer: ReadTimer;
   readonly #file: string;
   readonly #codec: KeyCodec;
   readonly #transaction: ReadTransaction;
@@ -45,7 +47,9 @@ export class CountReader {
     transaction: ReadTransaction,
     past: PastReader,
     deleted: DeletedReader,
+    timer: ReadTimer,
   ) {
+    this.#timer = timer;
     this.#file = file;
     this.#codec = new KeyCodec(db, file);
     this.#transaction = transaction;
@@ -55,7 +59,8 @@ export class CountReader {
     this.#unbounded = prepare(db, "key >= +?");
   }
 
-  count(span: KeySpan, at: number, limit: number): CountResult {
+  count(span: KeySpan, at: number, rowsMax: number): CountResult {
+    const limit = this.#timer.walkRows(rowsMax);
     if (this.#transaction.isAfter(at)) return this.#countPast(span, at, limit);
     const next = this.#keyAfter(span, limit);
     return {
@@ -82,13 +87,32 @@ export class CountReader {
     const end = excess ? this.#codec.decode(excess.key) : deleted.rest?.from;
     // With a limit of 1, the first key may be the excess.
     if (end !== undefined) span = { from, to: end === from ? `${from}\0` : end };
-    let count = this.#statements(span).old.get(...this.#boundsOf(span), at)!.live;
-    for (const row of [...recreated, ...deleted.rows]) {
-      if (row.main <= at || (span.to !== undefined && this.#codec.decode(row.key) >= span.to)) continue;
+
+    const changed = this.#countChanged([...recreated, ...deleted.rows], span, at);
+    span = { from, to: changed.end };
+    const unchanged = this.#statements(span).old.get(...this.#boundsOf(span), at)!.live;
+    return { count: changed.live + unchanged, next: span.to === to ? undefined : span.to };
+  }
+
+  /** Counts the keys of `rows` that were live at revision `at`, up to `end`: the end of the span, unless time runs out. */
+  #countChanged(
+    rows: readonly CurRow[],
+    { to }: KeySpan,
+    at: number,
+  ): { live: number; end: BinaryKey | undefined } {
+    const changed = rows
+      .map((row) => ({ row, key: this.#codec.decode(row.key) }))
+      .filter(({ row, key }) => row.main > at && (to === undefined || key < to))
+      .sort((a, b) => (a.key < b.key ? -1 : 1));
+
+    let live = 0;
+    this.#timer.startLoop();
+    for (const [index, { row, key }] of changed.entries()) {
+      if (index > 0 && this.#timer.isOver()) return { live, end: key };
       const version = this.#past.versionBefore(row.key, row, at);
-      if (version && version.version > 0) count++;
+      if (version && version.version > 0) live++;
     }
-    return { count, next: span.to === to ? undefined : span.to };
+    return { live, end: to };
   }
 
   #statements({ to }: KeySpan): SpanStatements {

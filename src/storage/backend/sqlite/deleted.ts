@@ -11,6 +11,7 @@ import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "..
 import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { KeyCodec } from "./long-keys.ts";
 import { lastSub, type PastReader, pastVisitsMax } from "./past.ts";
+import type { ReadTimer } from "./read-timer.ts";
 import type { ReadTransaction } from "./read-transaction.ts";
 import type { CurRow } from "./schema.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
@@ -55,6 +56,7 @@ interface WalkStatements {
 }
 
 export class DeletedReader {
+  readonly #timer: ReadTimer;
   readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #codec: KeyCodec;
@@ -74,7 +76,9 @@ export class DeletedReader {
     transaction: ReadTransaction,
     past: PastReader,
     revision: number,
+    timer: ReadTimer,
   ) {
+    this.#timer = timer;
     this.#db = db;
     this.#file = file;
     this.#codec = new KeyCodec(db, file);
@@ -126,7 +130,8 @@ export class DeletedReader {
     const { revision } = search;
     const lastDeletion = this.#recent.at(-1)?.until ?? this.#recentAfter;
     if (revision >= lastDeletion || !this.#transaction.isAfter(revision)) return none;
-    return revision >= this.#recentAfter ? this.#findRecent(search) : this.#findInTable(search);
+    if (revision >= this.#recentAfter) return this.#findRecent(search);
+    return this.#findInTable({ ...search, visits: this.#timer.walkRows(search.visits) });
   }
 
   #findRecent({ span, revision, descending }: DeletedSearch): DeletedPart {
@@ -140,10 +145,12 @@ export class DeletedReader {
     }
     const { keys, rest } = first.result();
     const rows: CurRow[] = [];
+    this.#timer.startLoop();
     for (const key of keys) {
       // A key without a tombstone is in `cur`: it was re-created, or its deletion is not committed yet.
       const row = this.#table.verifyAround(this.#codec.encode(key));
       if (row !== undefined) rows.push(row);
+      if (this.#timer.isOver()) return { rows, rest: spanAfter(span, key, descending) };
     }
     return { rows, rest };
   }

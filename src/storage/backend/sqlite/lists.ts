@@ -19,6 +19,7 @@ import { leaseBytes, leaseOf, versionFrom } from "./key-metadata.ts";
 import { decodedLength, KeyCodec } from "./long-keys.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";
+import type { ReadTimer } from "./read-timer.ts";
 import type { LeasedRow, LogMetadataRow, LogRow, MetaRow } from "./schema.ts";
 import { parseReference, type ValueReader, valueBytesSql } from "./value-file.ts";
 import { outOfOrder, verifyLeased, verifyLogMetadata, verifyMeta, verifyValue } from "./verify-row.ts";
@@ -29,6 +30,7 @@ type LogSizeRow = Pick<LogMetadataRow, "seq" | "main" | "sub" | "create_rev" | "
 const lowestKey = new Uint8Array(0);
 
 export class ListReader {
+  readonly #timer: ReadTimer;
   readonly #file: string;
   readonly #codec: KeyCodec;
   readonly #horizon: Horizon;
@@ -48,7 +50,15 @@ export class ListReader {
   readonly #metaBelow: SqliteStatement<MetaRow & { bucket: string }>;
   readonly #metaAbove: SqliteStatement<MetaRow & { bucket: string }>;
 
-  constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader, values: ValueReader) {
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    horizon: Horizon,
+    past: PastReader,
+    values: ValueReader,
+    timer: ReadTimer,
+  ) {
+    this.#timer = timer;
     this.#values = values;
     this.#file = file;
     this.#codec = new KeyCodec(db, file);
@@ -111,6 +121,7 @@ export class ListReader {
     // There are no gaps above the compact revision.
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
+    this.#timer.startLoop();
     for (const row of this.#history.iterate(afterSeq, limit)) {
       verifyLogMetadata(row, this.#file);
       if (row.main > writtenRevision) return;
@@ -123,7 +134,7 @@ export class ListReader {
       versions.push(version);
       size += version.key.length + version.value.length;
       this.#historyEnd = row;
-      if (size >= bytes || versions.length >= limit) return;
+      if (size >= bytes || versions.length >= limit || this.#timer.isOver()) return;
     }
     if (expected !== undefined && expected <= writtenSeq) {
       throw this.#gapError(expected, writtenSeq + 1);
@@ -187,12 +198,14 @@ export class ListReader {
     // As in a scan, a corrupt row outside the result can misdirect the search or end it early.
     this.#verifyLeased(this.#leasedBelow.get(bytes, start));
     let last = start;
+    this.#timer.startLoop();
     for (const row of this.#leased.iterate(bytes, start, limit)) {
       verifyLeased(row, this.#file);
       last = row.key;
       const key = this.#codec.decode(row.key);
       if (keys.length > 0 && key <= keys[keys.length - 1]!) throw outOfOrder(this.#file, "leased", row.key);
       keys.push(key);
+      if (this.#timer.isOver()) break;
     }
     this.#verifyLeased(this.#leasedAbove.get(bytes, last));
     return keys;

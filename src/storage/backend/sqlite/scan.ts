@@ -17,6 +17,7 @@ import { curColumns, justAbove, KeyTable } from "./key-tables.ts";
 import { KeyCodec } from "./long-keys.ts";
 import { type PastReader, pastVisitsMax } from "./past.ts";
 import { type JoinedRow, joined, verifyJoined } from "./points.ts";
+import type { ReadTimer } from "./read-timer.ts";
 import type { CurRow, LogRow } from "./schema.ts";
 import type { ValueReader } from "./value-file.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
@@ -36,6 +37,7 @@ interface VisitedPart {
 }
 
 export class ScanReader {
+  readonly #timer: ReadTimer;
   readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #codec: KeyCodec;
@@ -52,7 +54,9 @@ export class ScanReader {
     past: PastReader,
     deleted: DeletedReader,
     values: ValueReader,
+    timer: ReadTimer,
   ) {
+    this.#timer = timer;
     this.#values = values;
     this.#db = db;
     this.#file = file;
@@ -88,11 +92,13 @@ export class ScanReader {
     const rows: Version[] = [];
     let size = 0;
     let last: BinaryKey | undefined;
+    this.#timer.startLoop();
     for (const visited of keys) {
       const { key } = visited;
       const isFull =
         rows.length >= Math.min(limit, options.visits ?? visitsDefault) || (size >= bytes && rows.length > 0);
-      if (isFull) return { rows, rest: spanAfter(span, last!, descending) };
+      const isLate = last !== undefined && this.#timer.isOver();
+      if (isFull || isLate) return { rows, rest: spanAfter(span, last!, descending) };
       last = key;
       const found = "newer" in visited ? this.#fromPast(key, visited.newer, atRevision, keysOnly) : visited;
       if (!found) continue;
@@ -118,6 +124,7 @@ export class ScanReader {
     let past = 0;
     let size = 0;
     const walk = to ? [from, to, rowsMax] : [from, rowsMax];
+    this.#timer.startLoop();
     for (const row of keysOnly ? statement.iterate(...walk) : statement.iterate(atRevision, ...walk)) {
       if (keysOnly) verifyCur(row, row.key, this.#file);
       else verifyJoined(row, atRevision, this.#file);
@@ -132,7 +139,7 @@ export class ScanReader {
         size += key.length + value.length;
         keys.push(versionFrom(row, key, value));
       }
-      if (keys.length >= rowsMax || past >= pastVisitsMax || size >= bytes) {
+      if (keys.length >= rowsMax || past >= pastVisitsMax || size >= bytes || this.#timer.isOver()) {
         return { keys, rest: spanAfter(span, key, descending), isResolved: past === 0 };
       }
     }

@@ -8,7 +8,7 @@ import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
-import { dropCachedPages } from "../../../lib/runtime/page-cache.ts";
+import { diskReadCount, dropCachedPages } from "../../../lib/runtime/page-cache.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import type {
@@ -35,6 +35,7 @@ import type {
 } from "../backend.ts";
 import { storedAlarm } from "../backend.ts";
 import { BackendClosedError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
+import { CacheWarmer } from "./cache-warmer.ts";
 import { filesOf } from "./confirm.ts";
 import { assertPageSize, openReader } from "./connection.ts";
 import { openCorruptionJournal } from "./corruption-journal.ts";
@@ -48,11 +49,12 @@ import { PastReader } from "./past.ts";
 import { PointReader } from "./points.ts";
 import type { CheckpointNotice, Request } from "./protocol.ts";
 import { LogPrefetcher } from "./read-ahead.ts";
+import { ReadTimer, type ReadTimerOptions } from "./read-timer.ts";
 import { ReadTransaction } from "./read-transaction.ts";
 import { ScanReader } from "./scan.ts";
 import { fileName } from "./schema.ts";
 import { toPosition } from "./state.ts";
-import { ReadEpoch, ValueReader } from "./value-file.ts";
+import { ReadEpoch, ValueReader, valueFileOf } from "./value-file.ts";
 import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
 
 export interface SqliteBackendOptions {
@@ -83,6 +85,10 @@ export interface SqliteBackendOptions {
   readonly missesBeforeFilter?: number;
   /** How long a checkpoint waits for readers. Default 10 s. */
   readonly busyTimeoutMs?: number;
+  /** With a clock, a read of many rows returns early after a few milliseconds. Default: only its own limits apply. */
+  readonly clock?: ReadTimerOptions["clock"];
+  /** With `clock`: how much of the store is loaded into the page cache once reads wait for the disk. Default 0. */
+  readonly warmBytesMax?: number;
   /** Receives the reports of blocked checkpoints. */
   readonly logger?: Logger;
 }
@@ -166,11 +172,13 @@ export class SqliteBackend implements Backend {
   readonly #lists: ListReader;
   readonly #deleted: DeletedReader;
   readonly #transaction: ReadTransaction;
+  readonly #timer: ReadTimer;
+  readonly #warmer: CacheWarmer;
   readonly corruptionJournal: CorruptionJournal | undefined;
   #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   #lastCorruption: [BackendCorruptError, Retry] | undefined;
-  /** Opened by `dropCaches`. It stays open, because closing it would release SQLite's locks. */
-  #handle: FileHandle | undefined;
+  /** Opened on first use. It stays open, because closing it would release SQLite's locks. */
+  #handle: Promise<FileHandle> | undefined;
   #dropping: Promise<void> | undefined;
   #position: BackendPosition;
   #durable: BackendPosition;
@@ -201,13 +209,25 @@ export class SqliteBackend implements Backend {
     this.#client = client;
     this.#horizon = new Horizon(state);
     this.#values = new ValueReader(file);
+    this.#warmer = new CacheWarmer({
+      database: () => this.#openHandle(),
+      valueFile: valueFileOf(file),
+      bytesMax: options.warmBytesMax ?? 0,
+    });
+    this.#timer = new ReadTimer(
+      options.clock && {
+        clock: options.clock,
+        diskReads: diskReadCount,
+        warmer: this.#warmer,
+      },
+    );
     const past = new PastReader(db, file, this.#horizon);
     this.#points = new PointReader(db, file, this.#horizon, past, this.#keys, this.#values);
     this.#transaction = new ReadTransaction(db, file, this.#horizon, new ReadEpoch(options.readEpoch));
-    this.#deleted = new DeletedReader(db, file, this.#transaction, past, state.revision);
-    this.#scans = new ScanReader(db, file, past, this.#deleted, this.#values);
-    this.#counts = new CountReader(db, file, this.#transaction, past, this.#deleted);
-    this.#lists = new ListReader(db, file, this.#horizon, past, this.#values);
+    this.#deleted = new DeletedReader(db, file, this.#transaction, past, state.revision, this.#timer);
+    this.#scans = new ScanReader(db, file, past, this.#deleted, this.#values, this.#timer);
+    this.#counts = new CountReader(db, file, this.#transaction, past, this.#deleted, this.#timer);
+    this.#lists = new ListReader(db, file, this.#horizon, past, this.#values, this.#timer);
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);
   }
@@ -220,6 +240,10 @@ export class SqliteBackend implements Backend {
     return this.#durable;
   }
 
+  get slowReads(): number {
+    return this.#timer.slowReads;
+  }
+
   onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
     this.#onCorruption = listener;
     if (this.#lastCorruption !== undefined) listener(...this.#lastCorruption);
@@ -228,8 +252,7 @@ export class SqliteBackend implements Backend {
   dropCaches(): Promise<void> {
     const drop = async () => {
       if (this.#closed) return;
-      this.#handle ??= await open(this.file, "r");
-      await dropCachedPages(this.#handle);
+      await dropCachedPages(await this.#openHandle());
       for (const path of filesOf(this.file).slice(1)) await nodeDisk.dropCache?.(path);
       if (!this.#closed) this.#dropPageCache();
     };
@@ -239,6 +262,14 @@ export class SqliteBackend implements Backend {
         this.#dropping = undefined;
       });
     return this.#dropping;
+  }
+
+  #openHandle(): Promise<FileHandle> {
+    this.#handle ??= open(this.file, "r").catch((error: unknown) => {
+      this.#handle = undefined;
+      throw error;
+    });
+    return this.#handle;
   }
 
   #dropPageCache(): void {
@@ -401,7 +432,8 @@ export class SqliteBackend implements Backend {
     this.#transaction.end();
     await this.#background.catch(() => undefined);
     await this.#dropping;
-    await this.#closeConnections().finally(() => this.#handle?.close());
+    await this.#warmer.stop();
+    await this.#closeConnections().finally(async () => (await this.#handle)?.close());
   }
 
   async #closeConnections(): Promise<void> {
@@ -447,8 +479,11 @@ export class SqliteBackend implements Backend {
   #readOnce<T>(read: () => T): T {
     if (this.#closed) throw new BackendClosedError();
     try {
+      this.#timer.startRead();
       this.#transaction.begin();
-      return read();
+      const result = read();
+      this.#timer.endRead();
+      return result;
     } catch (cause) {
       this.#dropPageCache();
       throw toBackendError(cause, this.file);

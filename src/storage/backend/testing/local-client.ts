@@ -9,7 +9,7 @@ import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
 import { encodeMemtable } from "../sqlite/memtable-buffer.ts";
 import type { Request, WriterStatus } from "../sqlite/protocol.ts";
 import { fileName } from "../sqlite/schema.ts";
-import { SqliteBackend } from "../sqlite/sqlite-backend.ts";
+import { SqliteBackend, type SqliteBackendOptions } from "../sqlite/sqlite-backend.ts";
 import type { SuccessReply, WriterClient } from "../sqlite/worker-client.ts";
 import { SqliteWriter, type WriterOptions } from "../sqlite/writer.ts";
 
@@ -42,6 +42,7 @@ export async function openLocally(
   dir: string,
   options: Partial<WriterOptions> = {},
   wrap: (driver: SqliteDriver) => SqliteDriver = (driver) => driver,
+  readerOptions: Pick<SqliteBackendOptions, "clock"> = {},
 ): Promise<SqliteBackend> {
   const file = join(dir, fileName);
   const driver = wrap(await sqliteDriver());
@@ -55,7 +56,7 @@ export async function openLocally(
   };
   const writer = new SqliteWriter(driver, file, { ...defaults, ...options });
   try {
-    return new SqliteBackend(file, openReader(driver, file, 1e6), new LocalClient(writer));
+    return new SqliteBackend(file, openReader(driver, file, 1e6), new LocalClient(writer), readerOptions);
   } catch (error) {
     writer.close();
     throw toBackendError(error, file);

@@ -1,0 +1,96 @@
+/** Limits the main thread's reads by time, and detects that they wait for the disk. See "Cold reads" in ../DESIGN.md. */
+import type { Clock } from "../../../lib/clock.ts";
+import type { CacheWarmer } from "./cache-warmer.ts";
+
+/** A loop over rows ends after this time. */
+const loopMsMax = 4;
+const rowsPerClockCheck = 4;
+/** A cached lookup takes far less than this. */
+const slowMs = 0.5;
+/** A read counts as a wait for the disk if it takes this long, and the process has read from a disk since the last such read. */
+const diskWaitMs = 2;
+/** How long the cache counts as cold after a wait for the disk. */
+const coldForMs = 10_000;
+/** Index entries per statement while the cache is cold: about five pages. */
+const coldWalkRows = 256;
+/**
+ * The pause of a long read, as a multiple of its wait for the disk. It lets requests that take several event-loop iterations
+ * complete. While the cache is being loaded, it also leaves most of the disk to that.
+ */
+const pauseFactor = { normal: 0.25, warming: 4 };
+
+export interface ReadTimerOptions {
+  readonly clock: Pick<Clock, "monotonicMs" | "iterationBudget">;
+  /** Returns a counter of the process's reads from disks. Without one, only the duration of a read decides. */
+  readonly diskReads: () => number | undefined;
+  readonly warmer: CacheWarmer;
+}
+
+export class ReadTimer {
+  readonly #options: ReadTimerOptions | undefined;
+  #diskReads: number | undefined;
+  #coldUntilMs = 0;
+  #isCold = false;
+  #startMs = 0;
+  #loopEndMs = 0;
+  #loopRows = 0;
+
+  /** Without options, no read is limited. */
+  constructor(options: ReadTimerOptions | undefined) {
+    this.#options = options;
+    this.#diskReads = options?.diskReads();
+  }
+
+  /** @see Backend.slowReads */
+  get slowReads(): number {
+    return this.#options?.clock.iterationBudget.slowCalls ?? 0;
+  }
+
+  startRead(): void {
+    this.#startMs = this.#nowMs();
+    this.#isCold = this.#startMs < this.#coldUntilMs;
+  }
+
+  endRead(): void {
+    const nowMs = this.#nowMs();
+    const tookMs = nowMs - this.#startMs;
+    if (tookMs < slowMs) return;
+
+    const { clock, diskReads, warmer } = this.#options!;
+    clock.iterationBudget.recordSlowCall(this.#startMs);
+    if (tookMs < diskWaitMs) return;
+
+    // A busy CPU or a garbage collection also makes a read slow.
+    const before = this.#diskReads;
+    this.#diskReads = diskReads();
+    if (before !== undefined && this.#diskReads === before) return;
+
+    this.#coldUntilMs = nowMs + coldForMs;
+    warmer.recordWait(tookMs, nowMs);
+    clock.iterationBudget.requestPause(
+      tookMs * (warmer.isRunning ? pauseFactor.warming : pauseFactor.normal),
+    );
+  }
+
+  /** Each loop of a read has its own limit. With a common one, a slow CPU would leave one row per read to the last loop. */
+  startLoop(): void {
+    this.#loopEndMs = this.#nowMs() + loopMsMax;
+    this.#loopRows = 0;
+  }
+
+  /** Whether the loop must end. Call it after each row, so that every read makes progress. */
+  isOver(): boolean {
+    this.#loopRows++;
+    const isCheckDue = this.#isCold || this.#loopRows % rowsPerClockCheck === 0;
+    return isCheckDue && this.#nowMs() >= this.#loopEndMs;
+  }
+
+  /** Returns how many of `rows` index entries one statement may step over. The clock cannot interrupt a statement. */
+  walkRows(rows: number): number {
+    return this.#isCold ? Math.min(rows, coldWalkRows) : rows;
+  }
+
+  #nowMs(): number {
+    return this.#options === undefined ? 0 : this.#options.clock.monotonicMs();
+  }
+}
