@@ -146,6 +146,20 @@ describe("a large deletion", () => {
     });
   }
 
+  it("reads the long keys of a lease in several steps", async (t) => {
+    const { backend, dispose } = await backendsUnderTest["sqlite"]!();
+    t.after(dispose);
+    const tested = new Subject(backend, 0);
+    tested.txn(...[..."abc"].map((letter) => ops.put(letter.repeat(300_000), "", { lease })));
+    await tested.flush();
+
+    const steps = tested.store.applyLeaseRevoke(lease, tested.next(), term);
+    assert.equal(steps.next().done, false);
+    assert.equal(finish(steps).count, 3);
+    await tested.flush();
+    assert.deepEqual(backend.keysOfLease(lease, undefined, 1), []);
+  });
+
   it("returns all previous values, and keeps most of them in wire format", async () => {
     const { store, next } = await inMemory(0);
     const expected = keysOf(finish(decodedRange(store, rangeRequest("k", "l"))));

@@ -325,8 +325,11 @@ export interface Backend {
   historySizes(after: HistoryPosition, limit: number): VersionSize[];
   /** Creates a prefetcher for a full scan of the history. Absent if the backend does not read from disk. */
   prefetchHistory?(content: HistoryContent): HistoryPrefetcher;
-  /** Returns the live keys attached to `lease`, in key order, strictly after `after`. See `slowReads` for short results. */
-  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
+  /**
+   * Returns the live keys attached to `lease`, in key order, strictly after `after`. May stop once the keys total
+   * `bytesMax`. See `slowReads` for other short results.
+   */
+  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number, bytesMax?: number): BinaryKey[];
 
   /** The rows of a bucket in key order, strictly after `after`. */
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[];

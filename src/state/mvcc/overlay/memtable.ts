@@ -178,9 +178,14 @@ export class Memtable {
     return chain;
   }
 
+  /** Does not hash a key that follows all chains, as most keys of a large deletion do. */
+  chainOf(key: BinaryKey): KeyChain | undefined {
+    return key > this.lastKey ? undefined : this.chains.get(key);
+  }
+
   /** Returns the chain of `key`, unless no key was deleted in this memtable. That saves hashing the key. */
   chainIfDeleted(key: BinaryKey): KeyChain | undefined {
-    return this.tombstoneBytes > 0 ? this.chains.get(key) : undefined;
+    return this.tombstoneBytes > 0 ? this.chainOf(key) : undefined;
   }
 
   /** Derives the `liveUntil` of a chain from its latest version. */

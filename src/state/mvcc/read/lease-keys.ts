@@ -11,6 +11,7 @@ import type { Memtable } from "../overlay/memtable.ts";
 import type { ReadView } from "./read-view.ts";
 
 const keysPerStep = 256;
+const bytesPerStep = 512 * 1024;
 
 /** Yields keys (at least one), or undefined for a pause. */
 export type KeyPages = Generator<BinaryKey[] | undefined, void, undefined>;
@@ -53,9 +54,10 @@ function* mergeWithBackend(view: ReadView, lease: LeaseId, overlay: readonly Bin
   for (let after: BinaryKey | undefined; ; yield) {
     const { slowReads } = view.layers;
     // The index has no history, so compaction does not affect it and the view needs no pin.
-    const page = view.layers.backend.keysOfLease(lease, after, keysPerStep);
-    const mayHaveEndedEarly = page.length > 0 && view.layers.slowReads !== slowReads;
-    const isLast = page.length < keysPerStep && !mayHaveEndedEarly;
+    const page = view.layers.backend.keysOfLease(lease, after, keysPerStep, bytesPerStep);
+    const pageBytes = page.reduce((bytes, key) => bytes + key.length, 0);
+    const wasSlow = page.length > 0 && view.layers.slowReads !== slowReads;
+    const isLast = page.length < keysPerStep && pageBytes < bytesPerStep && !wasSlow;
     after = page.at(-1);
 
     const merged: BinaryKey[] = [];

@@ -146,7 +146,7 @@ export class ReadView {
 
   /** Ignores range tombstones. */
   overlayVersionAt(key: BinaryKey): Version | undefined {
-    return this.versionIn(this.active.chains.get(key)) ?? this.versionIn(this.sealed?.chains.get(key));
+    return this.versionIn(this.active.chainOf(key)) ?? this.versionIn(this.sealed?.chainOf(key));
   }
 
   /** Returns the latest visible version of a chain. Ignores range tombstones. */

@@ -27,7 +27,7 @@ export class StoreUnderTest {
 
   /** The seed selects whether deletions use range tombstones always, after a few keys, or never. */
   constructor(backend: Backend, seed: number) {
-    this.#tombstoneBytesMax = [0, 500, 0, 1500, Number.POSITIVE_INFINITY][seed % 5]!;
+    this.#tombstoneBytesMax = [0, 1000, 0, 2000, Number.POSITIVE_INFINITY][seed % 5]!;
     this.backend = backend;
     this.store = this.#open();
   }

@@ -9,6 +9,8 @@ import type { OpenRangeTombstone } from "../overlay/range-tombstones.ts";
 
 /** A deletion up to this part of `tombstoneBytesMax` (about 16 keys) is not worth a range tombstone. */
 const smallFraction = 1 / 256;
+/** Beyond this part (about 1,000 keys), a range tombstone is faster even if the memtable has capacity. */
+const largeFraction = 1 / 4;
 
 export class KeyRemover {
   /** The number of keys deleted so far. */
@@ -31,7 +33,9 @@ export class KeyRemover {
     this.#bytes += key.length + versionOverheadBytes;
 
     const isSmall = this.#bytes <= smallFraction * layers.tombstoneBytesMax;
-    if (isSmall || layers.active.tombstoneBytes < layers.tombstoneBytesMax) {
+    const isLarge = this.#bytes > largeFraction * layers.tombstoneBytesMax;
+    const hasCapacity = layers.active.tombstoneBytes < layers.tombstoneBytesMax;
+    if (isSmall || (hasCapacity && !isLarge)) {
       layers.remove(key, fromBinaryKey(key));
       return;
     }

@@ -7,7 +7,6 @@
 
 import { assert } from "../../../lib/assert.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
-import { noBytes } from "../../../lib/bytes.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { RangeTombstone } from "../backend.ts";
@@ -38,7 +37,8 @@ export class MemtableWriter {
   #import: ImportWriter | undefined;
   readonly #insertLog: SqliteStatement;
   readonly #keyTables: KeyTableWriter;
-  readonly #ranges: RangeRemover;
+  /** Created on first use, because most members never need its long statements. */
+  #ranges: RangeRemover | undefined;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #meta: MetaWriter;
@@ -58,7 +58,6 @@ export class MemtableWriter {
     this.#stems = new StemWriter(db, file);
     this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
     this.#keyTables = new KeyTableWriter(db, file);
-    this.#ranges = new RangeRemover(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#meta = meta;
@@ -129,22 +128,8 @@ export class MemtableWriter {
   #applyRange(range: RangeTombstone, firstSeq: number): void {
     const first = this.#stems.codec.encode(range.firstKey);
     const last = this.#stems.codec.encode(range.lastKey);
-    const main = range.modRevision;
-    let seq = firstSeq;
-    let { sub } = range;
-    for (const rows of this.#ranges.remove(range, first, last)) {
-      for (const previous of rows) {
-        const { key } = previous;
-        const { chain, older } = lineageAfter(previous, seq);
-        const metadata = { seq, main, sub, create_rev: 0, version: 0, lease: null, chain, older };
-        if (isMilestone(chain)) this.#keyTables.addMilestone(key, metadata);
-        this.#keyTables.store(key, metadata, undefined);
-        this.#keys.add(key);
-        this.#insertVersion(key, noBytes, metadata, previous.seq);
-        seq++;
-        sub++;
-      }
-    }
+    this.#ranges ??= new RangeRemover(this.#db, this.#file, this.#keyTables, this.#keys);
+    this.#ranges.remove(range, first, last, firstSeq);
   }
 
   #importRows(importer: ImportWriter, memtable: MemtableReader, firstSeq: number, pause: () => void): void {

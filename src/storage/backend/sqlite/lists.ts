@@ -191,13 +191,19 @@ export class ListReader {
     return new BackendCorruptError(this.#file, `rows ${from} to ${to - 1} of log`, "versions are missing");
   }
 
-  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
+  keysOfLease(
+    lease: LeaseId,
+    after: BinaryKey | undefined,
+    limit: number,
+    bytesMax = Number.POSITIVE_INFINITY,
+  ): BinaryKey[] {
     const keys: BinaryKey[] = [];
     const bytes = leaseBytes(lease);
     const start = this.#codec.encodeBytes(startOf(after));
     // As in a scan, a corrupt row outside the result can misdirect the search or end it early.
     this.#verifyLeased(this.#leasedBelow.get(bytes, start));
     let last = start;
+    let size = 0;
     this.#timer.startLoop();
     for (const row of this.#leased.iterate(bytes, start, limit)) {
       verifyLeased(row, this.#file);
@@ -205,7 +211,8 @@ export class ListReader {
       const key = this.#codec.decode(row.key);
       if (keys.length > 0 && key <= keys[keys.length - 1]!) throw outOfOrder(this.#file, "leased", row.key);
       keys.push(key);
-      if (this.#timer.isOver()) break;
+      size += key.length;
+      if (size >= bytesMax || this.#timer.isOver()) break;
     }
     this.#verifyLeased(this.#leasedAbove.get(bytes, last));
     return keys;

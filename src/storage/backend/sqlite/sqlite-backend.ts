@@ -321,8 +321,8 @@ export class SqliteBackend implements Backend {
     });
   }
 
-  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
-    return this.#read(() => this.#lists.keysOfLease(lease, after, limit));
+  keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number, bytesMax?: number): BinaryKey[] {
+    return this.#read(() => this.#lists.keysOfLease(lease, after, limit, bytesMax));
   }
 
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[] {
