@@ -160,6 +160,24 @@ describe("a large deletion", () => {
     assert.deepEqual(backend.keysOfLease(lease, undefined, 1), []);
   });
 
+  it("keeps counts correct if slow reads pause a revocation after every key", async () => {
+    const { backend, store, next } = await inMemory(0);
+    let slowReads = 0;
+    Object.defineProperty(backend, "slowReads", { get: () => slowReads++ });
+    const count = () => finish(store.range(rangeRequest(name(20), name(200), { countOnly: true }))).count;
+    // An earlier range tombstone across the keys makes counts scan them.
+    const other = { lease: leaseId(8) };
+    const puts = ["a", "z"].map((key) => ops.put(key, "", other));
+    finish(store.applyTxn(txnRequest({ success: puts }), next(), term));
+    finish(store.applyLeaseRevoke(other.lease, next(), term));
+
+    const steps = store.applyLeaseRevoke(lease, next(), term);
+    for (let step = 0; step < 5; step++) steps.next();
+    assert.equal(count(), 180);
+    finish(steps);
+    assert.equal(count(), 0);
+  });
+
   it("returns all previous values, and keeps most of them in wire format", async () => {
     const { store, next } = await inMemory(0);
     const expected = keysOf(finish(decodedRange(store, rangeRequest("k", "l"))));

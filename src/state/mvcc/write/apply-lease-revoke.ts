@@ -1,8 +1,8 @@
 /** Deletes the keys of a lease within the transaction in progress. */
 
-import type { LeaseId, Revision } from "../../../lib/ids.ts";
+import type { LeaseId } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { BinaryKey, KeySpan } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { unlessCorrupt } from "../../../storage/backend/errors.ts";
 import type { Layers } from "../overlay/layers.ts";
 import { leaseKeys } from "../read/lease-keys.ts";
@@ -25,7 +25,10 @@ export function* writeLeaseRevoke(layers: Layers, lease: LeaseId): Steps<Revoked
     }
 
     const span = { from: from ?? keys[0]!, to: `${keys.at(-1)}\0` };
-    const verifiedUpTo = keys.length < scannedKeysMin ? "" : scanAdjacent(layers, lease, span, keys.length);
+    // The rows describe the backend below the current overlay, which may be flushed during a pause.
+    const { hidden } = layers;
+    const rows = keys.length < scannedKeysMin ? [] : scanRows(layers, span, keys.length);
+    const verifiedUpTo = rows.at(-1)?.key ?? "";
     from = span.to;
 
     for (const key of keys) {
@@ -36,24 +39,18 @@ export function* writeLeaseRevoke(layers: Layers, lease: LeaseId): Steps<Revoked
       if (firstKeys.length < revokedKeysListedMax) firstKeys.push(key);
       if (layers.slowReads !== slowReads) yield;
     }
+
+    // Only now, because a count reads the uncommitted state during a pause.
+    const areAllDeleted = rows.length > 0 && rows.every((row) => row.lease === lease);
+    if (areAllDeleted) hidden.add({ from: span.from, to: `${verifiedUpTo}\0` }, layers.writeRevision);
   }
   remover.end();
   return { count: remover.count, firstKeys };
 }
 
-/**
- * Verifies up to `limit` backend rows of a span whose keys of `lease` are deleted in this step, and returns the last one's
- * key, or "". If they all belong to the lease, later scans seek past them.
- */
-function scanAdjacent(layers: Layers, lease: LeaseId, span: KeySpan, limit: number): BinaryKey {
+/** Reads and thereby verifies up to `limit` backend rows of a span. */
+function scanRows(layers: Layers, span: KeySpan, limit: number): Version[] {
   const options = { atRevision: layers.baseRevision, limit, bytes: scanBytesMax, keysOnly: true };
   // A corrupt row of another key must not fail the entry.
-  const rows = unlessCorrupt(() => layers.backend.scanPart(span, options).rows) ?? [];
-  const lastKey = rows.at(-1)?.key;
-  if (lastKey === undefined) return "";
-
-  const areAllDeleted = rows.every((row) => row.lease === lease);
-  if (areAllDeleted)
-    layers.hidden.add({ from: span.from, to: `${lastKey}\0` }, (layers.revision + 1) as Revision);
-  return lastKey;
+  return unlessCorrupt(() => layers.backend.scanPart(span, options).rows) ?? [];
 }
