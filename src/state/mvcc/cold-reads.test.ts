@@ -124,7 +124,9 @@ describe("on a slow disk with a cold cache", () => {
     for (const key of keys) history.put(key, "old");
     // A third of the keys stay deleted, a third are created again, and a third are overwritten.
     for (const key of keys.filter((_, at) => at % 3 !== 2)) history.delete(key);
-    history.transaction(...liveKeys.map((key) => ({ put: key, value: "new", lease: leaseId(7) })));
+    history.transaction(
+      ...liveKeys.map((key, at) => ({ put: key, value: "new", lease: leaseId(7 + (at % 2)) })),
+    );
     await backend.write(history.compactTo(past).memtable());
   });
 
