@@ -1,4 +1,5 @@
 /** etcdserverpb.SnapshotResponse. Like etcd, the encoder omits the header. */
+import { unclearedBytes } from "../lib/arena.ts";
 import {
   bytesFieldSize,
   checkFilled,
@@ -14,7 +15,7 @@ export function encodeSnapshotResponse(
   version: Uint8Array,
 ): Uint8Array {
   const size = numberFieldSize(remainingBytes) + bytesFieldSize(blob) + bytesFieldSize(version);
-  const buffer = new Uint8Array(size);
+  const buffer = unclearedBytes(size);
   let at = writeNumberField(buffer, 0, 0x10, remainingBytes);
   at = writeBytesField(buffer, at, 0x1a, blob);
   return checkFilled(buffer, writeBytesField(buffer, at, 0x22, version));

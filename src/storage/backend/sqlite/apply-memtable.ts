@@ -73,7 +73,8 @@ export class MemtableWriter {
     const rowCount = memtable.rangeTombstones.reduce((rows, { count }) => rows + count, memtable.rowCount);
     checkOrder(memtable, state);
     this.#values.reserve(memtable.largeValueBlocks);
-    memtable.storeLongKeys((key, row) => this.#stems.store(key, state.next_seq + row));
+    let tailSeq = state.next_seq;
+    memtable.storeLongKeys((key) => this.#stems.store(key, tailSeq++));
     // Buffering metadata during an import is only correct if the table started empty.
     if (memtable.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);

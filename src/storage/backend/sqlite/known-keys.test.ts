@@ -22,7 +22,7 @@ it("the key filter has no false negatives", {
   const keys: string[] = [];
   const write = async (count: number) => {
     for (let i = 0; i < count; i++) {
-      const key = `key ${random.below(1e9)}`;
+      const key = `key ${random.below(1e9)}`.padEnd(i % 10 === 0 ? 300 : 0);
       keys.push(key);
       builder.put(key, key);
       // Delete some keys as well.

@@ -6,7 +6,9 @@
  * The writer thread scans all keys once, in time slices, and adds the keys that it writes. Both threads share
  * the memory. Deleted keys stay in the filter.
  */
+
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { plainKeyBytesMax } from "../backend.ts";
 import { KeyFilter } from "./key-filter.ts";
 import type { CurRow, KeyTableName } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
@@ -42,6 +44,8 @@ export class KeyCollector {
   /** Adds a key that is being inserted into either table, which the scan may have passed. */
   add(key: Uint8Array): void {
     this.#filter?.add(key);
+    // The start of a long key can be tested without the lookups that its stored form takes.
+    if (key.length > plainKeyBytesMax) this.#filter?.add(key.subarray(0, plainKeyBytesMax));
   }
 
   /** Scans for about `budgetMs`. Returns the number of keys read and whether the scan is complete. */
@@ -52,7 +56,7 @@ export class KeyCollector {
       const rows = this.#next[this.#table].all(this.#after, batchKeys);
       for (const row of rows) {
         verifyCur(row, row.key, this.#file, this.#table);
-        this.#filter?.add(row.key);
+        this.add(row.key);
       }
       scanned += rows.length;
       if (rows.length === batchKeys) this.#after = rows.at(-1)!.key;

@@ -23,17 +23,22 @@ const codeBytes = 4;
 const literalBytes = 32;
 const levelBytes = codeBytes + literalBytes;
 
+/** A verified row of `stem`, with its unverified row of `tail`. */
+interface StemRow extends KeyPartRow {
+  readonly tail: Uint8Array | null;
+  readonly tail_check: number;
+}
+
 export class KeyCodec {
   readonly #file: string;
-  readonly #stemFrom: SqliteStatement<KeyPartRow>;
+  readonly #stemFrom: SqliteStatement<StemRow>;
   readonly #stemBefore: SqliteStatement<KeyPartRow>;
-  readonly #tail: SqliteStatement<KeyPartRow>;
 
   constructor(db: SqliteDatabase, file: string) {
     this.#file = file;
-    this.#stemFrom = db.prepare("SELECT * FROM stem WHERE key >= +? ORDER BY key LIMIT 1");
+    this.#stemFrom = db.prepare(`SELECT s.*, t.key AS tail, t.row_check AS tail_check
+      FROM stem s LEFT JOIN tail t ON t.seq = iif(s.key = +?, s.seq, NULL) WHERE s.key >= +? ORDER BY s.key LIMIT 1`);
     this.#stemBefore = db.prepare("SELECT * FROM stem WHERE key < +? ORDER BY key DESC LIMIT 1");
-    this.#tail = db.prepare("SELECT * FROM tail WHERE seq = +?");
   }
 
   /**
@@ -43,6 +48,15 @@ export class KeyCodec {
    */
   encode(key: BinaryKey): Uint8Array {
     return this.encodeBytes(fromBinaryKey(key));
+  }
+
+  /** Like `encode`, but returns undefined if the lack of a stem proves that the key is not stored. */
+  encodeIfKnown(key: BinaryKey): Uint8Array | undefined {
+    let isKnown = true;
+    const stored = this.encodeBytes(fromBinaryKey(key), () => {
+      isKnown = false;
+    });
+    return isKnown ? stored : undefined;
   }
 
   /** Like `encode`. Calls `onNewStem` at most once, with what must be added before the result can be decoded. */
@@ -86,14 +100,14 @@ export class KeyCodec {
   }
 
   /**
-   * Returns the number of a stem's row in `tail`, or verifies that the stem does not exist.
+   * Returns a stem's row, or verifies that the stem does not exist.
    * @throws BackendCorruptError
    */
-  seqOfStem(stem: Uint8Array): number | undefined {
-    const next = this.#stemFrom.get(stem);
+  findStem(stem: Uint8Array): StemRow | undefined {
+    const next = this.#stemFrom.get(stem, stem);
     if (next) verifyKeyPart(next, this.#file, "stem");
     const order = next ? Buffer.compare(next.key, stem) : 1;
-    if (order === 0) return next!.seq;
+    if (order === 0) return next!;
 
     // A search that a corrupt key has misdirected ends next to that key.
     const previous = this.#stemBefore.get(stem);
@@ -104,13 +118,13 @@ export class KeyCodec {
   }
 
   #tailOf(stem: Uint8Array): Uint8Array | undefined {
-    const seq = this.seqOfStem(stem);
-    if (seq === undefined) return undefined;
+    const row = this.findStem(stem);
+    if (row === undefined) return undefined;
 
-    const row = this.#tail.get(seq);
-    if (row?.seq !== seq) throw this.#missing(`row ${seq} of tail`);
-    verifyKeyPart(row, this.#file, "tail");
-    return row.key;
+    const { seq, tail, tail_check } = row;
+    if (tail === null) throw this.#missing(`row ${seq} of tail`);
+    verifyKeyPart({ key: tail, seq, row_check: tail_check }, this.#file, "tail");
+    return tail;
   }
 
   #missing(location: string): BackendCorruptError {
@@ -150,7 +164,7 @@ export class StemWriter {
       const stem = stored.subarray(0, at);
       if (this.#isContinued(stem)) continue;
 
-      const seq = unlessCorrupt(() => this.codec.seqOfStem(stem));
+      const seq = unlessCorrupt(() => this.codec.findStem(stem)?.seq);
       if (seq === undefined) continue;
       this.#deleteStem.run(stem);
       this.#deleteTail.run(seq);

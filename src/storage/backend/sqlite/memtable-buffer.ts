@@ -171,11 +171,16 @@ export class MemtableReader {
     return this.#word(row, 0);
   }
 
-  /** Makes `key` and `keyText` return stored keys. `store` is called for each long key. */
-  storeLongKeys(store: (key: Uint8Array, row: number) => Uint8Array): void {
+  /** Makes `key` and `keyText` return stored keys. `store` gets the long keys by their first bytes, so that adjacent ones share pages. */
+  storeLongKeys(store: (key: Uint8Array) => Uint8Array): void {
+    const long: { row: number; start: string }[] = [];
     for (let row = 0; row < this.rowCount; row++) {
-      if (this.#word(row, 1) > plainKeyBytesMax) this.#storedKeys.set(row, store(this.key(row), row));
+      if (this.#word(row, 1) <= plainKeyBytesMax) continue;
+      long.push({ row, start: toBinaryKey(this.key(row).subarray(0, plainKeyBytesMax)) });
     }
+
+    long.sort((a, b) => (a.start < b.start ? -1 : Number(a.start > b.start)));
+    for (const { row } of long) this.#storedKeys.set(row, store(this.key(row)));
   }
 
   /** The key as a binary string, for sorting and comparison. */

@@ -1,8 +1,10 @@
 /** Single-key reads. */
 
+import { fromBinaryKey } from "../../../lib/binary-key.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { BinaryKey, KeyMetadata, Version } from "../backend.ts";
+import { plainKeyBytesMax } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
 import { metadataFrom, versionFrom } from "./key-metadata.ts";
@@ -75,8 +77,8 @@ export class PointReader {
   }
 
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
-    const bytes = this.#codec.encode(key);
-    if (this.#keys.isMissing(bytes)) return undefined;
+    const bytes = this.#storedKeyOf(key);
+    if (bytes === undefined) return undefined;
     const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
     if (!row) return undefined;
     if (row.seq >= this.#horizon.nextSeq) {
@@ -90,10 +92,10 @@ export class PointReader {
   }
 
   versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {
-    const bytes = this.#codec.encode(key);
+    const bytes = this.#storedKeyOf(key);
+    if (bytes === undefined) return undefined;
     const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
     if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
-    if (this.#keys.isMissing(bytes)) return undefined;
     const live = this.#latest.get(at, bytes);
     if (live) verifyJoined(live, at, this.#file);
     const latest = live ?? this.#tombstoneOf(bytes);
@@ -101,6 +103,19 @@ export class PointReader {
     if (latest.main <= at) return versionFrom(latest, key, live ? this.#values.valueOf(live) : noBytes);
     const row = this.#past.versionBefore(bytes, latest, at);
     return row && versionFrom(row, key, this.#values.valueOf(row));
+  }
+
+  /** Returns undefined if the key is absent according to the filter or to its stems. */
+  #storedKeyOf(key: BinaryKey): Uint8Array | undefined {
+    const isLong = key.length > plainKeyBytesMax;
+    const start = fromBinaryKey(isLong ? key.slice(0, plainKeyBytesMax) : key);
+    if (this.#keys.isMissing(start)) return undefined;
+    if (!isLong) return start;
+
+    const stored = this.#codec.encodeIfKnown(key);
+    if (stored !== undefined) return this.#keys.isMissing(stored) ? undefined : stored;
+    this.#keys.recordMiss();
+    return undefined;
   }
 
   /** Returns the tombstone of a key that was not found in `cur`, or verifies that neither table has the key. */
