@@ -119,7 +119,7 @@ describe("on a slow disk with a cold cache", () => {
   let backend: Backend;
 
   before(async () => {
-    backend = await openLocally(dir, {}, withSlowReader, { clock });
+    backend = await openLocally(dir, {}, withSlowReader, { clock, diskReads: () => disk.nowMs });
     const history = new HistoryBuilder();
     for (const key of keys) history.put(key, "old");
     // A third of the keys stay deleted, a third are created again, and a third are overwritten.
@@ -147,6 +147,18 @@ describe("on a slow disk with a cold cache", () => {
       await value;
     }
   }
+
+  it("prefetches the history only after a read has waited for the disk", async () => {
+    const position = { revision: past as Revision, sub: 0 };
+    const prefetcher = backend.prefetchHistory!("values");
+    assert.equal(prefetcher.before(position), undefined);
+
+    disk.lookupMs = 10;
+    backend.latestMetadata(keys[1]!);
+    const prefetching = prefetcher.before(position);
+    assert.ok(prefetching instanceof Promise);
+    await prefetching;
+  });
 
   for (const [name, operation] of Object.entries(operations)) {
     it(`${name} takes short steps and has the same result`, async () => {

@@ -42,7 +42,7 @@ export type SnapshotBackend = Pick<
   "position" | "history" | "historySizes" | "prefetchHistory" | "meta"
 >;
 
-const historyRows = 128;
+const historyRows = 512;
 const sizesRows = 512;
 const historyBytes = 256 * 1024;
 const metaRows = 256;

@@ -207,8 +207,8 @@ export interface HistoryPosition {
 /** Prefetches history from disk on another thread. */
 export interface HistoryPrefetcher {
   /**
-   * Await this before reading the history after `position`, so that the read does not block on disk I/O.
-   * Never rejects.
+   * Await this before reading the history after `position`, so that a scan does not keep blocking on disk I/O.
+   * Never rejects, but may throw what that read would.
    */
   before(position: HistoryPosition): Promise<void> | undefined;
 }

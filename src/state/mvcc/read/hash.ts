@@ -33,7 +33,7 @@ import { readMeta } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
 import type { ReadView } from "./read-view.ts";
 
-const rowsPerStep = 128;
+const rowsPerStep = 256;
 const bytesPerStep = 1024 * 1024;
 const batchBytes = 128 * 1024;
 

@@ -59,6 +59,17 @@ describe("slow reads", () => {
     assert.equal(disk.loadedBytes, 4 * MiB);
   });
 
+  it("are not attributed to an earlier read from the disk", async () => {
+    const { clock, disk, timer, readSlowly } = setUp(MiB);
+    disk.reads++;
+    await clock.advance(1000);
+    await readSlowly({ missesCache: false });
+    assert.equal(timer.isDiskSlow, false);
+
+    await readSlowly();
+    assert.equal(timer.isDiskSlow, true);
+  });
+
   it("load nothing if they wait for the CPU, or are rare", async () => {
     const { disk, timer, readSlowly } = setUp(MiB);
     await readSlowly({ missesCache: false });

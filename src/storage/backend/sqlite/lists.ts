@@ -8,6 +8,7 @@ import type {
   BinaryKey,
   CorruptVersion,
   DigestedVersion,
+  HistoryContent,
   HistoryPosition,
   Version,
   VersionSize,
@@ -26,6 +27,22 @@ import { outOfOrder, verifyLeased, verifyLogMetadata, verifyMeta, verifyValue } 
 
 type LogSizeRow = Pick<LogMetadataRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
   Pick<VersionSize, "keyBytes" | "valueBytes"> & { readonly longKey: Uint8Array | null };
+
+interface HistoryOptions {
+  readonly limit: number;
+  readonly bytes: number;
+  readonly upTo?: number | undefined;
+  /** The rows before a corrupt page are needed, so they must not be fetched together with it. */
+  readonly isLenient?: boolean;
+}
+
+/**
+ * Fetching rows together costs less, but neither the clock nor a limit can interrupt it. The first batch of a read is
+ * therefore small, and the later ones follow from the rows so far.
+ */
+const firstBatchRows = 16;
+const batchGrowth = 4;
+const batchBytes = 64 * 1024;
 
 const lowestKey = new Uint8Array(0);
 
@@ -91,7 +108,9 @@ export class ListReader {
   ): Version[] {
     const versions: Version[] = [];
     try {
-      this.#readHistory(versions, after, { limit, bytes, upTo }, (row) => this.#versionOf(row, isLenient));
+      this.#readHistory(versions, after, { limit, bytes, upTo, isLenient }, (row) =>
+        this.#versionOf(row, isLenient),
+      );
     } catch (error) {
       if (!isLenient || versions.length === 0) throw error;
     }
@@ -112,7 +131,7 @@ export class ListReader {
   #readHistory(
     versions: Version[],
     after: HistoryPosition,
-    { limit, bytes, upTo = Infinity }: { limit: number; bytes: number; upTo?: number | undefined },
+    { limit, bytes, upTo = Infinity, isLenient = false }: HistoryOptions,
     versionOf: (row: LogRow) => Version,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
@@ -122,19 +141,31 @@ export class ListReader {
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
     this.#timer.startLoop();
-    for (const row of this.#history.iterate(afterSeq, limit)) {
-      verifyLogMetadata(row, this.#file);
-      if (row.main > writtenRevision) return;
-      if (expected !== undefined && row.seq !== expected) throw this.#gapError(expected, row.seq);
-      if (row.main > compactRevision) expected = row.seq + 1;
-      if (row.sub === 0)
-        this.#revisionEnd = { seq: row.seq - 1, main: row.main - 1, sub: Number.MAX_SAFE_INTEGER };
-      if (row.main > upTo) return;
-      const version = versionOf(row);
-      versions.push(version);
-      size += version.key.length + version.value.length;
-      this.#historyEnd = row;
-      if (size >= bytes || versions.length >= limit || this.#timer.isOver()) return;
+    const isBatched = !isLenient && !this.#timer.isDiskSlow;
+    let seq = afterSeq;
+    let wanted = isBatched ? Math.min(limit, firstBatchRows) : limit;
+    while (wanted > 0) {
+      const end = versions.length + wanted;
+      const rows = isBatched ? this.#history.all(seq, wanted) : this.#history.iterate(seq, wanted);
+      for (const row of rows) {
+        verifyLogMetadata(row, this.#file);
+        if (row.main > writtenRevision) return;
+        if (expected !== undefined && row.seq !== expected) throw this.#gapError(expected, row.seq);
+        if (row.main > compactRevision) expected = row.seq + 1;
+        if (row.sub === 0)
+          this.#revisionEnd = { seq: row.seq - 1, main: row.main - 1, sub: Number.MAX_SAFE_INTEGER };
+        if (row.main > upTo) return;
+        const version = versionOf(row);
+        versions.push(version);
+        size += version.key.length + version.value.length;
+        this.#historyEnd = row;
+        if (size >= bytes || versions.length >= limit || this.#timer.isOver()) return;
+      }
+      if (versions.length < end) break;
+
+      seq = this.#historyEnd!.seq;
+      const rowsThatFit = Math.ceil((end * Math.min(batchBytes, bytes - size)) / size);
+      wanted = Math.min(limit - end, rowsThatFit, batchGrowth * end);
     }
     if (expected !== undefined && expected <= writtenSeq) {
       throw this.#gapError(expected, writtenSeq + 1);
@@ -176,6 +207,12 @@ export class ListReader {
       });
     }
     return sizes;
+  }
+
+  /** Locates the position at which a scan of the history continues. */
+  locate(position: HistoryPosition, content: HistoryContent): LogPosition {
+    const seq = this.#seqOf(position, content === "sizes" ? this.#sizesEnd : this.#historyEnd);
+    return { seq, main: position.revision, sub: position.sub };
   }
 
   /**

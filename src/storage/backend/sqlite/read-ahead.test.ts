@@ -27,7 +27,7 @@ describe("history prefetch", () => {
         read = seq + batches * batchRows;
         if (read >= rows) return undefined;
         return { last: rowAt(read), lastBatch: batches > 1 ? rowAt(read - batchRows) : undefined };
-      });
+      }, rowAt(0));
       let waits = 0;
       for (let position = 0; position < rows; position += 1 + random.below(batchRows)) {
         const reading = prefetcher.before(at(position));
@@ -46,7 +46,7 @@ describe("history prefetch", () => {
 
   it("does not wait at the end or after a read error", async () => {
     for (const read of [() => Promise.resolve(undefined), () => Promise.reject(new Error("no disk"))]) {
-      const prefetcher = new LogPrefetcher(read);
+      const prefetcher = new LogPrefetcher(read, rowAt(0));
       await prefetcher.before(at(0));
       assert.equal(prefetcher.before(at(0)), undefined);
       assert.equal(prefetcher.before(at(100)), undefined);

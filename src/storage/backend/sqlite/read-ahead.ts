@@ -128,15 +128,17 @@ export class LogPrefetcher implements HistoryPrefetcher {
   /** Prefetches the rows after a seq. */
   readonly #read: (seq: number) => Promise<PrefetchResult | undefined>;
   /** The start of the latest window. */
-  #from: LogPosition = { seq: 0, main: 0, sub: 0 };
+  #from: LogPosition;
   /** The end of the latest window; undefined at the end of `log`. */
-  #to: LogPosition | undefined = this.#from;
+  #to: LogPosition | undefined;
   /** A read that starts at or before this position stays within the prefetched rows. */
   #safe: LogPosition = { seq: -1, main: -1, sub: 0 };
   #reading: Promise<void> | undefined;
 
-  constructor(read: (seq: number) => Promise<PrefetchResult | undefined>) {
+  constructor(read: (seq: number) => Promise<PrefetchResult | undefined>, from: LogPosition) {
     this.#read = read;
+    this.#from = from;
+    this.#to = from;
   }
 
   before(position: HistoryPosition): Promise<void> | undefined {

@@ -9,6 +9,10 @@ const rowsPerClockCheck = 4;
 const slowMs = 0.5;
 /** A read counts as a wait for the disk if it takes this long, and the process has read from a disk since the last such read. */
 const diskWaitMs = 2;
+/** From a wait of this length, scans spend CPU time to avoid further ones. */
+const slowDiskWaitMs = 10;
+/** Older reads from a disk, such as those of the start, do not explain a slow read. */
+const countAgeMsMax = 50;
 /** How long the cache counts as cold after a wait for the disk. */
 const coldForMs = 10_000;
 /** Index entries per statement while the cache is cold: about five pages. */
@@ -29,7 +33,9 @@ export interface ReadTimerOptions {
 export class ReadTimer {
   readonly #options: ReadTimerOptions | undefined;
   #diskReads: number | undefined;
+  #countedMs = 0;
   #coldUntilMs = 0;
+  #slowUntilMs = 0;
   #isCold = false;
   #startMs = 0;
   #loopEndMs = 0;
@@ -46,9 +52,18 @@ export class ReadTimer {
     return this.#options?.clock.iterationBudget.slowCalls ?? 0;
   }
 
+  /** Whether a recent wait for the disk has blocked the event loop for too long. */
+  get isDiskSlow(): boolean {
+    return this.#nowMs() < this.#slowUntilMs;
+  }
+
   startRead(): void {
     this.#startMs = this.#nowMs();
     this.#isCold = this.#startMs < this.#coldUntilMs;
+    if (this.#startMs < this.#countedMs + countAgeMsMax) return;
+
+    this.#countedMs = this.#startMs;
+    this.#diskReads = this.#options?.diskReads();
   }
 
   endRead(): void {
@@ -66,6 +81,7 @@ export class ReadTimer {
     if (before !== undefined && this.#diskReads === before) return;
 
     this.#coldUntilMs = nowMs + coldForMs;
+    if (tookMs >= slowDiskWaitMs) this.#slowUntilMs = this.#coldUntilMs;
     warmer.recordWait(tookMs, nowMs);
     clock.iterationBudget.requestPause(
       tookMs * (warmer.isRunning ? pauseFactor.warming : pauseFactor.normal),

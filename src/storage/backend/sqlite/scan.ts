@@ -25,6 +25,9 @@ import { outOfOrder, verifyCur } from "./verify-row.ts";
 /** Default number of keys visited per part: 5 ms at 1 us per row. */
 const visitsDefault = 5000;
 
+/** Fetching rows together costs less, but the clock cannot interrupt it. This many keys take about five pages. */
+const batchKeysMax = 256;
+
 /** A visited key: its version at the requested revision, or a newer one to search back from. */
 type VisitedKey = Version | { readonly key: BinaryKey; readonly newer: CurRow };
 
@@ -125,7 +128,9 @@ export class ScanReader {
     let size = 0;
     const walk = to ? [from, to, rowsMax] : [from, rowsMax];
     this.#timer.startLoop();
-    for (const row of keysOnly ? statement.iterate(...walk) : statement.iterate(atRevision, ...walk)) {
+    const parameters = keysOnly ? walk : [atRevision, ...walk];
+    const isBatched = keysOnly && rowsMax <= batchKeysMax && !this.#timer.isDiskSlow;
+    for (const row of isBatched ? statement.all(...parameters) : statement.iterate(...parameters)) {
       if (keysOnly) verifyCur(row, row.key, this.#file);
       else verifyJoined(row, atRevision, this.#file);
       last = row.key;

@@ -87,6 +87,8 @@ export interface SqliteBackendOptions {
   readonly busyTimeoutMs?: number;
   /** With a clock, a read of many rows returns early after a few milliseconds. Default: only its own limits apply. */
   readonly clock?: ReadTimerOptions["clock"];
+  /** With `clock`: counts the reads from disks. Default: the process's counter. */
+  readonly diskReads?: ReadTimerOptions["diskReads"];
   /** With `clock`: how much of the store is loaded into the page cache once reads wait for the disk. Default 0. */
   readonly warmBytesMax?: number;
   /** Receives the reports of blocked checkpoints. */
@@ -217,7 +219,7 @@ export class SqliteBackend implements Backend {
     this.#timer = new ReadTimer(
       options.clock && {
         clock: options.clock,
-        diskReads: diskReadCount,
+        diskReads: options.diskReads ?? diskReadCount,
         warmer: this.#warmer,
       },
     );
@@ -316,9 +318,18 @@ export class SqliteBackend implements Backend {
   }
 
   prefetchHistory(content: HistoryContent): HistoryPrefetcher {
-    return new LogPrefetcher(async (seq) => {
-      return (await this.#request({ kind: "prefetch", seq, content })).prefetched;
-    });
+    const read = async (seq: number) => (await this.#request({ kind: "prefetch", seq, content })).prefetched;
+    let prefetcher: LogPrefetcher | undefined;
+    return {
+      before: (position) => {
+        // Prefetching cached rows would add half to the cost of a scan.
+        if (prefetcher === undefined && this.#timer.isDiskSlow) {
+          const from = this.#read(() => this.#lists.locate(position, content));
+          prefetcher = new LogPrefetcher(read, from);
+        }
+        return prefetcher?.before(position);
+      },
+    };
   }
 
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number, bytesMax?: number): BinaryKey[] {

@@ -42,7 +42,7 @@ export async function openLocally(
   dir: string,
   options: Partial<WriterOptions> = {},
   wrap: (driver: SqliteDriver) => SqliteDriver = (driver) => driver,
-  readerOptions: Pick<SqliteBackendOptions, "clock"> = {},
+  readerOptions: Pick<SqliteBackendOptions, "clock" | "diskReads"> = {},
 ): Promise<SqliteBackend> {
   const file = join(dir, fileName);
   const driver = wrap(await sqliteDriver());
