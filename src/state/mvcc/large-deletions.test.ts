@@ -29,6 +29,7 @@ import {
   term,
   txnRequest,
 } from "./testing/requests.ts";
+import { VersionEvent } from "./watch/version-event.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
 
 const keyCount = 3000;
@@ -219,6 +220,16 @@ describe("a large deletion", () => {
     await tested.backend.compact(5 as Revision);
     deliverAll(hub);
     assert.deepEqual(sink.take(), ["0: compacted 5"]);
+  });
+
+  it("leaves no previous value for a key that one transaction creates again and deletes", () => {
+    const { store, put, remove, txn } = storeFixture([], { tombstoneBytesMax: 0 });
+    put("a");
+    remove("a", "b");
+    txn({ success: [ops.txn({ success: [ops.put("a")] }), ops.txn({ success: [ops.delete("a")] })] });
+
+    const [, deletion] = finish(store.changes(3 as Revision, 10, 1000)).versions;
+    assert.equal(new VersionEvent(deletion!, store).prevKv, undefined);
   });
 
   it("is rolled back if its transaction encounters corruption", () => {
