@@ -17,7 +17,7 @@ import { compareCounts, compareWith, type Expected, expectedOf } from "./compare
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
 import { NaiveModel } from "./naive-model.ts";
-import { ByteUse, emptyTypes, usedBytes } from "./used-bytes.ts";
+import { ByteUse, emptyTypes, movesDividerInGap, usedBytes } from "./used-bytes.ts";
 
 /** Small pages, so that even a small file has interior and overflow pages. */
 const pageSize = 1024;
@@ -151,6 +151,7 @@ export async function tryByte(
 /** Whether the change alters the meaning of the file. */
 function matters(store: SweptStore, offset: number, change: number): boolean {
   if (anyValue.has(offset) || store.used[offset] === ByteUse.none) return false;
+  if (movesDividerInGap(store.bytes, offset, change)) return false;
   return store.used[offset] !== ByteUse.rowidType || !emptyTypes.has(store.bytes[offset]! ^ change);
 }
 

@@ -19,6 +19,27 @@ export function usedBytes(file: Buffer): Uint8Array {
   return new FileWalk(file).walk();
 }
 
+/** Whether XORing a byte with `change` only moves a divider of an interior page within a gap between rowids. */
+export function movesDividerInGap(file: Buffer, offset: number, change: number): boolean {
+  const walk = new FileWalk(file);
+  walk.walk();
+  const divider = walk.dividers.find(({ start, end }) => start <= offset && offset < end);
+  if (divider === undefined) return false;
+
+  const changed = Buffer.from(file);
+  changed[offset]! ^= change;
+  const { value, end } = varintAt(changed, divider.start);
+  return end === divider.end && divider.rowids.every((rowid) => rowid <= value === rowid <= divider.value);
+}
+
+/** The key of a cell in an interior page of a rowid table, in the bytes [start, end), with all rowids of that table. */
+interface Divider {
+  readonly start: number;
+  readonly end: number;
+  readonly value: number;
+  readonly rowids: readonly number[];
+}
+
 /** Zero-length serial types: NULL, 0, 1 and two reserved types. */
 export const emptyTypes: ReadonlySet<number> = new Set([0, 8, 9, 10, 11]);
 
@@ -26,6 +47,9 @@ const headerBytes = 100;
 const kinds = { innerIndex: 2, innerTable: 5, leafIndex: 10, leafTable: 13 } as const;
 
 class FileWalk {
+  readonly dividers: Divider[] = [];
+  /** The rowids of the current table. */
+  #rowids: number[] = [];
   readonly #file: Buffer;
   readonly #used: Uint8Array;
   readonly #pageSize: number;
@@ -46,7 +70,10 @@ class FileWalk {
     this.#pointerMap();
     this.#freePages(this.#file.readUInt32BE(32));
     this.#tree(1, (payload) => this.#recordRoot(payload));
-    for (const root of this.#roots) this.#tree(root);
+    for (const root of this.#roots) {
+      this.#rowids = [];
+      this.#tree(root);
+    }
     return this.#used;
   }
 
@@ -106,13 +133,18 @@ class FileWalk {
       at += 4;
     }
     if (kind === kinds.innerTable) {
+      this.dividers.push({ start: at, ...varintAt(file, at), rowids: this.#rowids });
       this.#mark(cell, varintAt(file, at).end - cell);
       this.#used.fill(ByteUse.structure, cell, at);
       return;
     }
     const length = varintAt(file, at);
     at = length.end;
-    if (kind === kinds.leafTable) at = varintAt(file, at).end;
+    if (kind === kinds.leafTable) {
+      const rowid = varintAt(file, at);
+      this.#rowids.push(rowid.value);
+      at = rowid.end;
+    }
     const local = this.#localBytes(length.value, kind === kinds.leafTable);
     const spills = local < length.value;
     this.#mark(cell, at - cell + local + (spills ? 4 : 0));
