@@ -61,6 +61,9 @@ export class RaftLeadership {
 
   /** Time since this member learned of the current leader, or since it lost the last one. */
   unchangedMs(nowMs: number): number {
+    // Raft changes its leader when it receives a message, and reports that only with its next batch of work.
+    if (this.#deps.node.leader !== this.#leader) return 0;
+
     return nowMs - (this.#leader === noMember ? this.#leaderlessSinceMs : this.#leaderSinceMs);
   }
 
