@@ -4,6 +4,7 @@ import { callTimes } from "../api/grpc/call-times.ts";
 import { createAuthenticator } from "../api/grpc/caller.ts";
 import { HealthStatus } from "../api/grpc/health/health-status.ts";
 import type { BackupSource } from "../api/grpc/method.ts";
+import { withRedirects } from "../api/grpc/redirect/policy.ts";
 import { createRoutes, extensionServices, services } from "../api/grpc/services.ts";
 import { type CallTracer, traceRoutes } from "../api/grpc/trace-routes.ts";
 import { registerWatchMetrics } from "../api/grpc/watch/watch.ts";
@@ -103,7 +104,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
       controlUrl: faults?.controlUrl,
     }),
     fetchMetrics: createMetricsHandler(http),
-    authenticator: createAuthenticator(server),
+    authenticator: withRedirects(server, createAuthenticator(server)),
     records,
     servesFrom: server.caughtUp,
   };

@@ -15,7 +15,7 @@ export interface GuardedServer extends RedirectingServer {
    */
   readonly servesAll: boolean;
   readonly isLearner: boolean;
-  readonly auth: { readonly isPendingEnable: boolean };
+  readonly auth: RedirectingServer["auth"] & { readonly isPendingEnable: boolean };
 }
 
 export class RouteGuard {

@@ -130,6 +130,10 @@ export class PresharedToken implements TokenProvider {
     return this.#fallback.identify(token, authRevision, stream);
   }
 
+  isAhead(token: string): boolean {
+    return !this.#secret.matches(token) && this.#fallback.isAhead?.(token) === true;
+  }
+
   close(): void {
     this.#secret.close();
     this.#fallback.close?.();

@@ -154,6 +154,10 @@ export class SimpleTokens implements TokenProvider {
     return this.#whenApplied(name, authRevision, stream);
   }
 
+  isAhead(token: string): boolean {
+    return this.#enabled && grantIndexOf(token) > this.#options.host.appliedIndex();
+  }
+
   invalidateUser(username: string): void {
     for (const name of this.#byUser.get(username)?.keys() ?? []) this.#tokens.delete(name);
     this.#byUser.delete(username);
@@ -242,10 +246,9 @@ export class SimpleTokens implements TokenProvider {
     authRevision: number,
     stream?: TokenStream,
   ): undefined | Promise<TokenIdentity | undefined> {
-    const [, digits] = /^[^.]*\.(\d{1,20})$/.exec(name) ?? [];
-    if (digits === undefined || !this.#enabled) return undefined;
-    const index = Number(digits) + 1;
-    if (index <= this.#options.host.appliedIndex() || this.#waiterCount >= waitersMax) return undefined;
+    if (!this.isAhead(name) || this.#waiterCount >= waitersMax) return undefined;
+
+    const index = grantIndexOf(name);
     const { clock } = this.#options;
     this.#pollTimer ??= clock.after(pollIntervalMs, () => this.#poll());
     return new Promise((resolve) => {
@@ -289,6 +292,12 @@ export class SimpleTokens implements TokenProvider {
     if (remaining.length > 0) this.#waiters.set(name, remaining);
     else this.#waiters.delete(name);
   }
+}
+
+/** The index of the entry that has granted a token, or 0 if the token is malformed. */
+function grantIndexOf(token: string): number {
+  const [, digits] = /^[^.]*\.(\d{1,20})$/.exec(token) ?? [];
+  return digits === undefined ? 0 : Number(digits) + 1;
 }
 
 /** `--auth-token-ttl` in milliseconds. */

@@ -43,6 +43,8 @@ export interface TokenProvider {
     authRevision: number,
     stream?: TokenStream,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined>;
+  /** Whether a token refers to an entry that this member has not applied, for which `identify` would wait. */
+  isAhead?(token: string): boolean;
   /** Discards the stored tokens of a user who was deleted or whose password changed. */
   invalidateUser(username: string): void;
   /** Releases timers and file watchers on shutdown. */

@@ -10,13 +10,18 @@ import {
   requestTimeoutMs,
   type Timing,
 } from "../../../replication/log.ts";
+import type { TokenProvider } from "../../../server/auth/token-provider.ts";
 import { type Availability, usesGrpc } from "../../../server/availability.ts";
+import type { Authenticator } from "../../../transport/admission/account.ts";
+import type { Credentials } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
+import { tokenOf } from "../caller.ts";
 import { isClusterMethod, isLocalRequest, requiresLeader, waitingMethods } from "./needs.ts";
 import { Retries } from "./retries.ts";
 
 export interface RedirectingServer {
   readonly availability: Pick<Availability, "impairment" | "ageMs" | "graceMs" | "watch">;
+  readonly auth: { readonly tokens: Pick<TokenProvider, "isAhead"> };
   readonly hasLeader: boolean;
   readonly log: Pick<ReplicatedLog, "outage" | "leaderAgeMs" | "isStuck">;
   readonly corruption: { readonly applyError: EtcdError | undefined };
@@ -44,12 +49,34 @@ const watchPath = "/etcdserverpb.Watch/Watch";
 const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
 
 /** Only clientv3 and etclite's client send this header. Both retry calls and resume streams after `noConnection`. */
-const followsRedirects = (call: GrpcCall): boolean =>
+const followsRedirects = (call: Credentials): boolean =>
   usesGrpc(call) && call.metadata.get("client-api-version") !== undefined;
 
 /** npm's etcd3, which uses grpc-js, reopens its streams after any error. */
 const resumesStreams = (call: GrpcCall): boolean =>
   followsRedirects(call) || call.metadata.get("user-agent")?.includes("grpc-node-js/") === true;
+
+/** A full disk concerns only the writes that add data, which `Availability.diskFullError` redirects. */
+function isRedirecting({ availability: { impairment } }: RedirectingServer): boolean {
+  return impairment !== undefined && impairment !== "diskFull";
+}
+
+/** Whether this member must catch up before it can identify the caller. */
+function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): boolean {
+  const token = tokenOf(metadata);
+  return token !== undefined && auth.tokens.isAhead?.(token) === true;
+}
+
+/** The transport identifies the sender of a large request before it reads it. Redirects a call that would wait there. */
+export function withRedirects(server: RedirectingServer, authenticator: Authenticator): Authenticator {
+  return {
+    check(call) {
+      const mayRedirect = isRedirecting(server) && followsRedirects(call) && isClusterMethod(call.path);
+      return mayRedirect && hasNewerToken(server, call) ? errors.noConnection() : authenticator.check(call);
+    },
+    onDenied: (call, error) => authenticator.onDenied(call, error),
+  };
+}
 
 export class RedirectPolicy {
   readonly #server: RedirectingServer;
@@ -63,10 +90,8 @@ export class RedirectPolicy {
     });
   }
 
-  /** A full disk concerns only the writes that add data, which `Availability.diskFullError` redirects. */
   get isRedirecting(): boolean {
-    const { impairment } = this.#server.availability;
-    return impairment !== undefined && impairment !== "diskFull";
+    return isRedirecting(this.#server);
   }
 
   /** Decides on a call with a single request that no handler has seen. Undefined means that it is served. */
@@ -74,7 +99,9 @@ export class RedirectPolicy {
     const { availability, settings } = this.#server;
     const asEtcd = this.#lacksLeaderFor(call) ? { error: errors.noLeader(), holdMs: 0 } : undefined;
     if (!this.#mayRedirect(call)) return asEtcd;
-    if (asEtcd === undefined && isLocalRequest(call.path, message, settings.maxTxnOps)) return undefined;
+
+    const mayBeLocal = asEtcd === undefined && !hasNewerToken(this.#server, call);
+    if (mayBeLocal && isLocalRequest(call.path, message, settings.maxTxnOps)) return undefined;
 
     // etcd responds to these without waiting for a quorum, so that is the least that a caller must get.
     const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isDown);

@@ -5,6 +5,7 @@ import { errors } from "../../../codec/errors/table.ts";
 import { encode } from "../../../codec/messages.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
+import { withRedirects } from "./policy.ts";
 import { Redirector } from "./redirector.ts";
 import { FakeMember } from "./testing/fake-member.ts";
 
@@ -18,15 +19,17 @@ interface Caller {
   readonly requiresLeader?: boolean;
   readonly timeoutMs?: number | undefined;
   readonly userAgent?: string;
+  readonly token?: string;
   readonly parentPath?: string;
   readonly message?: Uint8Array;
 }
 
 /** `outcome` lists everything that has happened to the call: "served", and the reasons of errors. */
-function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, parentPath }: Caller) {
+function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, token, parentPath }: Caller) {
   const fields = new Map<string, string>();
   if (client === undefined) fields.set("client-api-version", "3.7");
   if (userAgent) fields.set("user-agent", userAgent);
+  if (token) fields.set("token", token);
   if (requiresLeader) fields.set("hasleader", "true");
 
   const listeners: (() => void)[] = [];
@@ -92,6 +95,27 @@ describe("requests to a member that cannot serve", () => {
   it("get the status after which clientv3 retries a write", () => {
     const { code, text } = errors.noConnection;
     assert.deepEqual([code, text], [14, "there is no connection available"]);
+  });
+
+  it("are not local if their token is newer than the member's data", async () => {
+    const { request } = await setUp("stuck");
+    const message = encode("RangeRequest", { key: Uint8Array.of(1), serializable: true });
+    const read = (token: string) => request("/etcdserverpb.KV/Range", { message, token }).outcome;
+
+    assert.deepEqual(read("known"), ["served"]);
+    assert.deepEqual(read("newer"), ["noConnection"]);
+  });
+
+  it("do not wait for such a token in the transport", async () => {
+    const { member } = await setUp("stuck");
+    const authenticator = withRedirects(member, { check: () => undefined, onDenied() {} });
+    const check = async (token: string) => (await authenticator.check(fakeCall(put, { token })))?.reason;
+
+    assert.equal(await check("known"), undefined);
+    assert.equal(await check("newer"), "noConnection");
+
+    member.recover();
+    assert.equal(await check("newer"), undefined);
   });
 
   for (const state of ["starting", "leaderless", "stuck", "behind"] as const) {
