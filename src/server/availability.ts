@@ -39,13 +39,12 @@ export interface MemberCondition {
 /** Returns undefined if the member can serve, or if no peer could do better. Clients then get the real result. */
 export function impairmentOf(member: MemberCondition): Impairment | undefined {
   if (!member.isDispensable) return undefined;
-  if (member.isDiskFull && !member.mayPeerHaveSpace) return undefined;
 
   if (member.isStuck) return "stuck";
   if (!member.hasStarted) return "starting";
   if (!member.hasLeader) return "leaderless";
   if (member.isBehind) return "behind";
-  if (member.isDiskFull) return "diskFull";
+  if (member.isDiskFull && member.mayPeerHaveSpace) return "diskFull";
   return undefined;
 }
 
@@ -93,6 +92,11 @@ export class Availability {
     return Math.max(0, electionTimeoutMs(this.#options.settings) - this.ageMs);
   }
 
+  /** Whether no member is likely to accept a write that adds data. Such a write then gets NOSPACE, whatever the impairment. */
+  get areAllDisksFull(): boolean {
+    return this.#options.diskSpace.isFull && !this.#options.peerSpace.mayHaveSpace;
+  }
+
   /** Why this member is not ready. Undefined unless an impairment has outlasted its grace period. */
   get problem(): string | undefined {
     return this.#problem;
@@ -130,6 +134,8 @@ export class Availability {
   /** The error for a write that the full disk has kept from being proposed. */
   diskFullError(origin: RequestOrigin | undefined): EtcdError {
     this.update();
+    if (this.areAllDisksFull) return errors.noSpace();
+
     const isRedirected = this.#impairment !== undefined && origin !== undefined && usesGrpc(origin);
     return isRedirected ? errors.noConnection() : errors.noSpace();
   }

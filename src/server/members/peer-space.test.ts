@@ -5,11 +5,12 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { Member } from "../../state/membership/member.ts";
 import { PeerSpace } from "./peer-space.ts";
 
-it("queries the peers only while the disk is full, and concludes nothing from silence", async () => {
+it("queries the peers only while the disk is full, and interprets their silence only as the leader", async () => {
   const clock = new FakeClock();
   const diskSpace = { isFull: false };
   const cluster = { localId: 1n as MemberId, voters: () => [1n, 2n, 3n].map((id) => ({ id }) as Member) };
   let states: string[] = [];
+  const log = { isLeader: false };
   let queries = 0;
   const report = async ({ id }: Member) => {
     queries++;
@@ -17,7 +18,7 @@ it("queries the peers only while the disk is full, and concludes nothing from si
     if (state === "down") throw new Error("connection refused");
     return { problem: "", status: { errors: state === "full" ? [`memberID:${id} alarm:NOSPACE`] : [] } };
   };
-  const space = new PeerSpace({ clock, diskSpace, cluster, peers: { report } });
+  const space = new PeerSpace({ clock, diskSpace, cluster, log, peers: { report } });
   const verdictFor = async (...peers: string[]) => {
     states = peers;
     space.tick(clock.monotonicMs());
@@ -32,4 +33,6 @@ it("queries the peers only while the disk is full, and concludes nothing from si
   assert.equal(await verdictFor("full", "free"), true);
   assert.equal(await verdictFor("down", "full"), false);
   assert.equal(await verdictFor("down", "down"), true);
+  log.isLeader = true;
+  assert.equal(await verdictFor("down", "down"), false);
 });

@@ -12,12 +12,13 @@ const pollIntervalMsMax = 5_000;
 export interface PeerSpaceOptions {
   readonly cluster: Pick<Cluster, "localId" | "voters">;
   readonly peers: Pick<PeerQueries, "report">;
+  readonly log: { readonly isLeader: boolean };
   readonly diskSpace: { readonly isFull: boolean };
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
 export class PeerSpace {
-  /** False if every voter that responded to the last poll reported NOSPACE, and at least one responded. */
+  /** False if the last poll has shown that no other voter accepts writes. */
   mayHaveSpace = true;
   readonly #options: PeerSpaceOptions;
   #nextPollMs = 0;
@@ -46,7 +47,7 @@ export class PeerSpace {
   }
 
   async #queryVoters(): Promise<boolean> {
-    const { cluster, peers } = this.#options;
+    const { cluster, peers, log } = this.#options;
     let isAnyFull = false;
     for (const member of cluster.voters()) {
       if (member.id === cluster.localId) continue;
@@ -56,6 +57,8 @@ export class PeerSpace {
       if (!reportsNoSpace(member.id, report)) return true;
       isAnyFull = true;
     }
-    return !isAnyFull;
+
+    // Silent peers may be serving on the other side of a partition, but not while this member leads.
+    return !isAnyFull && !log.isLeader;
   }
 }

@@ -3,6 +3,7 @@
 import { fromBinary } from "../../../codec/messages.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
+import { txn } from "../../../state/requests/kv/txn.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { isSerializable } from "../kv/txn.ts";
 
@@ -48,6 +49,12 @@ export function isLocalRequest(path: string, message: Uint8Array, maxTxnOps: num
   } catch {
     return true;
   }
+}
+
+/** Whether a request that is not local adds data to the store. */
+export function addsData(path: string, message: Uint8Array, maxTxnOps: number): boolean {
+  if (path === "/etcdserverpb.KV/Txn") return txn.addedBytes(decodeTxnRequest(message, maxTxnOps)) > 0;
+  return path === "/etcdserverpb.KV/Put" || path === "/etcdserverpb.Lease/LeaseGrant";
 }
 
 /** @see clientv3.WithRequireLeader */

@@ -16,11 +16,11 @@ import type { Authenticator } from "../../../transport/admission/account.ts";
 import type { Credentials } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { tokenOf } from "../caller.ts";
-import { isClusterMethod, isLocalRequest, requiresLeader, waitingMethods } from "./needs.ts";
+import { addsData, isClusterMethod, isLocalRequest, requiresLeader, waitingMethods } from "./needs.ts";
 import { Retries } from "./retries.ts";
 
 export interface RedirectingServer {
-  readonly availability: Pick<Availability, "impairment" | "ageMs" | "graceMs" | "watch">;
+  readonly availability: Pick<Availability, "impairment" | "ageMs" | "graceMs" | "areAllDisksFull" | "watch">;
   readonly auth: { readonly tokens: Pick<TokenProvider, "isAhead"> };
   readonly hasLeader: boolean;
   readonly log: Pick<ReplicatedLog, "outage" | "leaderAgeMs" | "isStuck">;
@@ -96,12 +96,12 @@ export class RedirectPolicy {
 
   /** Decides on a call with a single request that no handler has seen. Undefined means that it is served. */
   forRequest(call: GrpcCall, message: Uint8Array): Rejection | undefined {
-    const { availability, settings } = this.#server;
+    const { availability } = this.#server;
     const asEtcd = this.#lacksLeaderFor(call) ? { error: errors.noLeader(), holdMs: 0 } : undefined;
     if (!this.#mayRedirect(call)) return asEtcd;
 
     const mayBeLocal = asEtcd === undefined && !hasNewerToken(this.#server, call);
-    if (mayBeLocal && isLocalRequest(call.path, message, settings.maxTxnOps)) return undefined;
+    if (mayBeLocal && this.#needsNoPeer(call, message)) return undefined;
 
     // etcd responds to these without waiting for a quorum, so that is the least that a caller must get.
     const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isDown);
@@ -156,6 +156,12 @@ export class RedirectPolicy {
     const stayMs = isUrgent ? keepAliveGraceTicks * settings.tickMs : graceMs;
     const isDue = this.#isDown || Math.min(openMs, ageMs) >= stayMs;
     return isDue ? this.#redirect(call, 0).error : undefined;
+  }
+
+  #needsNoPeer({ path }: GrpcCall, message: Uint8Array): boolean {
+    const { availability, settings } = this.#server;
+    if (isLocalRequest(path, message, settings.maxTxnOps)) return true;
+    return availability.areAllDisksFull && addsData(path, message, settings.maxTxnOps);
   }
 
   /** An in-process caller has no other member, and an internal call belongs to one that may have had an effect. */

@@ -225,6 +225,20 @@ describe("requests to a member that cannot serve", () => {
     });
   }
 
+  it("are redirected by a stuck member if all disks are full, unless they add data", async () => {
+    const { member, clock, request } = await setUp("stuck");
+    member.diskSpace.isFull = true;
+    member.peerSpace.mayHaveSpace = false;
+    await clock.advance(100);
+    assert.deepEqual(request("/etcdserverpb.KV/DeleteRange").outcome, ["noConnection"]);
+
+    const write = request(put);
+    assert.deepEqual(
+      [write.outcome, member.availability.diskFullError(write).reason],
+      [["served"], "noSpace"],
+    );
+  });
+
   it("keep the real error of a full disk over HTTP, and if all disks are full", async () => {
     const { member, request } = await setUp("healthy");
     const reasonFor = (caller: Caller) => member.availability.diskFullError(fakeCall(put, caller)).reason;
