@@ -13,6 +13,7 @@ import type { RangeTombstone } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { precedes } from "../range-tombstone.ts";
 import { leasedChecksum, metadataChecksum, valueChecksum } from "./checksums.ts";
+import type { Headroom } from "./headroom.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import { inconsistentVersion, KeyTableWriter, type StoredMetadata } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
@@ -26,6 +27,12 @@ import type { State } from "./state.ts";
 import { largeValueBytesMin } from "./value-file.ts";
 import type { ValueWriter } from "./value-writer.ts";
 import { keyName } from "./verify-row.ts";
+
+interface WriterParts {
+  readonly meta: MetaWriter;
+  readonly values: ValueWriter;
+  readonly headroom: Headroom;
+}
 
 export class MemtableWriter {
   readonly #db: SqliteDatabase;
@@ -43,12 +50,13 @@ export class MemtableWriter {
   readonly #deleteLeased: SqliteStatement;
   readonly #meta: MetaWriter;
   readonly #values: ValueWriter;
+  readonly #headroom: Headroom;
 
   constructor(
     db: SqliteDatabase,
     file: string,
     keys: KeyCollector,
-    { meta, values }: { readonly meta: MetaWriter; readonly values: ValueWriter },
+    { meta, values, headroom }: WriterParts,
     importKeysMax = defaultKeysMax,
   ) {
     this.#keys = keys;
@@ -62,6 +70,7 @@ export class MemtableWriter {
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#meta = meta;
     this.#values = values;
+    this.#headroom = headroom;
   }
 
   get isImporting(): boolean {
@@ -72,6 +81,7 @@ export class MemtableWriter {
   apply(memtable: MemtableReader, state: State, pause: () => void): State {
     const rowCount = memtable.rangeTombstones.reduce((rows, { count }) => rows + count, memtable.rowCount);
     checkOrder(memtable, state);
+    if (memtable.isImport || memtable.rangeTombstones.length > 0) this.#headroom.invalidate();
     this.#values.reserve(memtable.largeValueBlocks);
     let tailSeq = state.next_seq;
     memtable.storeLongKeys((key) => this.#stems.store(key, tailSeq++));
@@ -169,6 +179,7 @@ export class MemtableWriter {
     if (metadata.version === 0 && storedIn !== "cur" && this.#keyTables.cur.get(key))
       throw inconsistentVersion(this.#file, key);
     this.#keyTables.store(key, metadata, storedIn);
+    this.#headroom.replace(key, previous, metadata);
     if (storedIn !== tableOf(metadata.version)) this.#keys.add(key);
     this.#moveLease(key, previous?.lease ?? null, memtable.lease(lastRow));
   }

@@ -5,46 +5,53 @@
  */
 import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
 import { isCorrupt } from "./failures.ts";
-import type { MemtableReader } from "./memtable-buffer.ts";
+import { type CurRow, isMilestone, milestoneEvery } from "./schema.ts";
 
 /** Deleting a key takes `copies` times its length plus `rowBytes`. */
 const [copies, rowBytes] = [4, 32];
+/** Replaces `copies` if the tombstone is a milestone, which has one more row. Keys that are updated together all reach one at once. */
+const milestoneCopies = 7;
 /** Enough for a million keys. */
 const headroomBytesMax = 256 * 1024 * 1024;
+
+type LatestVersion = Pick<CurRow, "version" | "chain">;
 
 export class Headroom {
   readonly #db: SqliteDatabase;
   /** The sum over all live keys. Counted only once the disk is nearly full. */
-  #keyBytes: number | undefined;
+  #bytes: number | undefined;
 
   constructor(db: SqliteDatabase) {
     this.#db = db;
   }
 
-  /** Call after a memtable is committed. */
-  written(memtable: MemtableReader): void {
-    if (memtable.isImport || memtable.rangeTombstones.length > 0) this.#keyBytes = undefined;
-    if (this.#keyBytes === undefined) return;
-    for (let row = 0; row < memtable.rowCount; row++) {
-      const version = memtable.version(row);
-      if (version <= 1) this.#keyBytes += (version === 0 ? -1 : 1) * (memtable.key(row).length + rowBytes);
-    }
+  /** Records that a stored key has a new latest version. */
+  replace(key: Uint8Array, previous: LatestVersion | undefined, next: LatestVersion): void {
+    if (this.#bytes === undefined) return;
+
+    this.#bytes += (copiesOf(next) - copiesOf(previous)) * (key.length + rowBytes);
     // The count may have stopped at the limit.
-    if (this.#keyBytes < 0) this.#keyBytes = undefined;
+    if (this.#bytes < 0) this.invalidate();
+  }
+
+  /** Call after a rollback, and after changes that were not passed to `replace`. */
+  invalidate(): void {
+    this.#bytes = undefined;
   }
 
   /** Returns the headroom in bytes, or an upper bound if that is small compared with `freeBytes`. */
   bytes(databaseBytes: number, freeBytes: number): number {
     // The database holds each live key twice.
-    const bound = Math.min((copies / 2) * databaseBytes, headroomBytesMax);
-    if (this.#keyBytes === undefined && freeBytes > 2 * bound) return bound;
-    this.#keyBytes ??= this.#count();
-    return Math.min(copies * this.#keyBytes, headroomBytesMax);
+    const bound = Math.min((milestoneCopies / 2) * databaseBytes, headroomBytesMax);
+    if (this.#bytes === undefined && freeBytes > 2 * bound) return bound;
+    this.#bytes ??= this.#count();
+    return Math.min(this.#bytes, headroomBytesMax);
   }
 
   #count(): number {
-    const keys = `SELECT key FROM cur LIMIT ${headroomBytesMax / copies / rowBytes}`;
-    const sum = `SELECT total(length(key) + ${rowBytes}) AS bytes FROM (${keys})`;
+    const keys = `SELECT key, chain FROM cur LIMIT ${headroomBytesMax / copies / rowBytes}`;
+    const keyCopies = `iif((chain + 1) % ${milestoneEvery} = 0, ${milestoneCopies}, ${copies})`;
+    const sum = `SELECT total(${keyCopies} * (length(key) + ${rowBytes})) AS bytes FROM (${keys})`;
     try {
       return this.#db.prepare<{ bytes: number }>(sum).get()!.bytes;
     } catch (error) {
@@ -52,4 +59,9 @@ export class Headroom {
       return 0;
     }
   }
+}
+
+function copiesOf(latest: LatestVersion | undefined): number {
+  if (latest === undefined || latest.version === 0) return 0;
+  return isMilestone(latest.chain + 1) ? milestoneCopies : copies;
 }

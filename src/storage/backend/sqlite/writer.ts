@@ -117,7 +117,9 @@ export class SqliteWriter {
       };
       const values = new ValueWriter(db, file, meta, { sync: options.sync, beforeReuse });
       this.#values = values;
-      this.#memtables = new MemtableWriter(db, file, this.#keys, { meta, values }, options.importKeysMax);
+      this.#headroom = new Headroom(db);
+      const parts = { meta, values, headroom: this.#headroom };
+      this.#memtables = new MemtableWriter(db, file, this.#keys, parts, options.importKeysMax);
       this.#compactor = new Compactor(db, file, values);
       this.#prefetcher = new LogPrefetchReader(db, file);
       this.#updateState = prepareStateUpdate(db);
@@ -126,7 +128,6 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
-      this.#headroom = new Headroom(db);
       this.#pages = new PageFile(file, this.#pageSize);
       this.#estimateSlack();
     } catch (error) {
@@ -170,9 +171,9 @@ export class SqliteWriter {
       });
     } catch (error) {
       this.#failedWrite = { appliedIndex, error };
+      this.#headroom.invalidate();
       throw error;
     }
-    this.#headroom.written(memtable);
     this.#bytesWritten += expandedBytes;
     this.#bytesWritten += memtable.size - (this.#bulkLoad === undefined ? memtable.largeValueBytes : 0);
     this.#fitQuota(0, 0);

@@ -1,0 +1,49 @@
+/** Compares the headroom with the disk space that a deletion of all keys takes. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, it } from "node:test";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
+import { openLocally } from "../testing/local-client.ts";
+import { Headroom } from "./headroom.ts";
+import { fileName, milestoneEvery } from "./schema.ts";
+
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-headroom-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
+
+const keys = Array.from({ length: 1000 }, (_, index) => `${index}`.padStart(60, "0"));
+const onFullDisk = (headroom: Headroom) => headroom.bytes(Number.POSITIVE_INFINITY, 0);
+
+for (const versions of [1, milestoneEvery]) {
+  it(`covers the deletion of keys at version ${versions}`, async () => {
+    const dir = mkdtempSync(join(tempDir, "store-"));
+    const history = new HistoryBuilder();
+    for (let version = 0; version < versions; version++) {
+      for (const key of keys) history.put(key);
+    }
+    const filled = await openLocally(dir);
+    await filled.write(history.memtable());
+    await filled.close();
+
+    const store = await openLocally(dir);
+    const file = join(dir, fileName);
+    const db = (await sqliteDriver()).open(file, { readOnly: true });
+    const headroom = new Headroom(db);
+    const keptBytes = onFullDisk(headroom);
+    const { totalBytes } = store.sizes();
+
+    for (const key of keys) history.delete(key);
+    await store.write(history.memtable());
+    const usedBytes = statSync(`${file}-wal`).size + store.sizes().totalBytes - totalBytes;
+    assert.ok(usedBytes <= keptBytes, `used ${usedBytes} bytes, kept ${keptBytes}`);
+
+    const live = { version: versions, chain: versions - 1 };
+    const tombstone = { version: 0, chain: versions };
+    for (const key of keys.slice(1)) headroom.replace(Buffer.from(key), live, tombstone);
+    assert.equal(onFullDisk(headroom), keptBytes / keys.length);
+    db.close();
+    await store.close();
+  });
+}
