@@ -21,13 +21,22 @@ const shapes = [
   { count: 3_000, key: 100, value: 10, lease: 7n },
   { count: 1_500, key: 60, value: 1500 },
   { count: 500, key: 1000, value: 10 },
+  { count: 1_200, key: 300, value: 10, differsEarly: true },
+  { count: 100, key: 3000, value: 10, differsEarly: true },
   { count: 500, key: 20, value: 2050 },
   { count: 40, key: 60, value: 100_000 },
 ];
 
-async function databaseOf({ count, key, value, lease }: (typeof shapes)[number]): Promise<string> {
+async function databaseOf({
+  count,
+  key,
+  value,
+  lease,
+  differsEarly,
+}: (typeof shapes)[number]): Promise<string> {
   const history = new HistoryBuilder();
-  for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value), lease);
+  const keyOf = (i: number) => (differsEarly ? String(i).padEnd(key, "k") : String(i).padStart(key, "k"));
+  for (let i = 0; i < count; i++) history.put(keyOf(i), "v".repeat(value), lease);
   const dir = await createEtcdDir(join(root, `${key}-${value}`), history);
   return join(dir, "member", "snap", "db");
 }
@@ -44,7 +53,8 @@ describe("the disk space estimate for an import", () => {
       const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
       const sizes = JSON.stringify({ key: shape.key, expected, taken, database: file.bytes });
       assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
-      assert.equal(logger.lines.length, shape.key >= 100 ? 1 : 0, `warnings for ${sizes}`);
+      const outgrowsEtcd = shape.key >= 100 && shape.key <= 300;
+      assert.equal(logger.lines.length, outgrowsEtcd ? 1 : 0, `warnings for ${sizes}`);
       await file.close();
       rmSync(dir, { recursive: true });
     }

@@ -4,20 +4,19 @@
  */
 
 import { decodeKeyValue } from "../../codec/key-value.ts";
+import { noBytes } from "../../lib/bytes.ts";
 import { noLease } from "../../lib/ids.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { existingDir } from "../../lib/runtime/exists.ts";
 import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
+import { estimateStoredKey } from "../../storage/backend/sqlite/long-keys.ts";
 import { blockBytes, blocksOf, largeValueBytesMin } from "../../storage/backend/sqlite/value-file.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { describeShortage, type FreeBytes, freeOnDisk } from "./copy-space.ts";
 
-/**
- * Upper bound on the ratio of backend size to etcd database size. Measured: 4.4 for 1,000-byte keys with
- * empty values.
- */
+/** Upper bound on the ratio of backend size to etcd database size. */
 const growthMax = 5;
 
 export interface ImportLocations {
@@ -60,17 +59,31 @@ export async function checkDiskSpaceForImport(
 export async function storeBytes(file: DatabaseFile): Promise<number> {
   const { pageBytes } = file.meta;
   let bytes = 0;
+  let previousKey: Uint8Array = noBytes;
   for (const [name, root] of await readBuckets(file)) {
     for await (const { rows } of readLeaves(file, root)) {
       let used = 0;
       for (const { key, value } of rows) {
-        const kv = name === keyBucket ? decodeKeyValue(value) : undefined;
+        const rowBytes = key.length + value.length + rowHeadBytes;
+        if (name !== keyBucket) {
+          used += rowBytes;
+          continue;
+        }
+
+        const kv = decodeKeyValue(value);
+        const { storedBytes, tailBytes } = estimateStoredKey(kv.key, previousKey);
+        previousKey = kv.key.slice();
+        if (tailBytes > 0) bytes += keyBytes(storedBytes) + tableRowBytes(tailBytes);
+
         // A leased key has a row in a second index.
-        if (kv !== undefined) bytes += (kv.lease === noLease ? 1 : 2) * keyBytes(kv.key.length);
-        if (kv !== undefined && kv.value.length >= largeValueBytesMin) {
-          bytes += blocksOf(kv.value.length) * blockBytes + keyBytes(kv.key.length + referenceBytes);
+        bytes += (kv.lease === noLease ? 1 : 2) * keyBytes(storedBytes);
+        if (kv.value.length >= largeValueBytesMin) {
+          bytes += blocksOf(kv.value.length) * blockBytes + keyBytes(storedBytes + referenceBytes);
+        } else if (storedBytes === kv.key.length) {
+          used += rowBytes;
         } else {
-          used += key.length + value.length + rowHeadBytes;
+          // bbolt's pages say nothing about how the shortened rows fill SQLite's.
+          bytes += tableRowBytes(rowBytes - kv.key.length + storedBytes);
         }
       }
       bytes += Math.ceil(used / pageBytes) * pageBytes;
@@ -84,10 +97,15 @@ const rowHeadBytes = 16;
 /** Size of the reference that replaces a large value in its row. */
 const referenceBytes = 50;
 
-/**
- * Estimates a key's size in the keys table, including page slack. SQLite puts a long key on an overflow page.
- */
+const storePageBytes = 4096;
+
+/** Estimates the size of a stored key's row in an index, including page slack. */
 function keyBytes(length: number): number {
-  const row = length + 30;
-  return row <= 1000 ? 1.1 * row : row + 4096;
+  return 1.1 * (length + 30);
+}
+
+/** Estimates a row's share of the pages of a table whose rows all have its length. */
+function tableRowBytes(length: number): number {
+  const pages = (length + 30) / storePageBytes;
+  return pages > 1 ? Math.ceil(pages) * storePageBytes : storePageBytes / Math.floor(1 / pages);
 }
