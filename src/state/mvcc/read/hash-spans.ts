@@ -3,6 +3,7 @@
  * of its hashed rows. A compaction reads the new versions, and those spans in which they supersede a row.
  */
 
+import { binarySearch } from "../../../lib/binary-search.ts";
 import { combineCrc32c } from "../../../lib/crc32c.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { DiskSteps, Steps } from "../../../lib/steps.ts";
@@ -166,12 +167,5 @@ function concatenated(first: PartialHash, second: PartialHash): PartialHash {
 
 /** Returns the index of the span that holds the row `id`, or `spans.length` if the row follows them all. */
 function indexOf(spans: readonly Span[], id: number): number {
-  let low = 0;
-  let high = spans.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (spans[middle]!.lastId < id) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(spans.length, (at) => spans[at]!.lastId >= id);
 }
