@@ -237,7 +237,7 @@ async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void>
     );
   });
   for (const stream of [watching, await openWatch()])
-    await assert.rejects(stream.next(), /unhealthy cluster/);
+    await assert.rejects(stream.next(), /there is no connection available/);
   client.close();
   assert.equal((await read("first", true)).kvs?.length, 1);
   await leader.postPut("last", "1");
