@@ -7,8 +7,9 @@
  * revision are scanned again by the next compaction.
  *
  * Superseded versions are scattered across the file, so each round first collects them and then deletes them
- * in `seq` order, which writes each page once. `compact_seq` advances when a round completes. A version is
- * always deleted after those it superseded, so a round interrupted by a crash can be repeated.
+ * in `seq` order, which writes each page once. A version is always deleted after those it superseded, so a round
+ * interrupted by a crash can be repeated. `compact_seq` advances in the transaction of a round's last deletion, which
+ * lets `PastReader` tell a compacted row from a lost one.
  *
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
@@ -102,13 +103,15 @@ export class Compactor {
       const round = this.#round;
       if (round.ordered === undefined) {
         this.#collect(round);
-      } else if (round.done < round.ordered.length) {
-        removed += this.#remove(round, Math.min(rowsPerBatch, rowsMax - removed));
-      } else {
-        compact_seq = round.compactSeq;
-        if (round.isLast) compacted_revision = revision;
-        this.#round = round.isLast ? undefined : newRound(revision, round.at, compact_seq);
+        continue;
       }
+
+      removed += this.#remove(round, Math.min(rowsPerBatch, rowsMax - removed));
+      if (round.done < round.ordered.length) continue;
+
+      compact_seq = round.compactSeq;
+      if (round.isLast) compacted_revision = revision;
+      this.#round = round.isLast ? undefined : newRound(revision, round.at, compact_seq);
     }
     return {
       state: { ...state, compact_seq, compacted_revision },

@@ -14,8 +14,6 @@ export class Horizon {
   writtenSeq: number;
   /** Rows superseded at or before this revision may be gone. */
   compactRevision: number;
-  /** Compaction has processed the rows up to this seq, all of which precede `compactRevision`. */
-  compactSeq: number;
   /** Exclusive upper bound of the seqs in `log`. */
   nextSeq: number;
 
@@ -24,7 +22,6 @@ export class Horizon {
     this.writtenSeq = state.next_seq - 1;
     this.submittedRevision = state.revision;
     this.compactRevision = state.compact_revision;
-    this.compactSeq = state.compact_seq;
     this.nextSeq = state.next_seq;
   }
 
@@ -38,6 +35,5 @@ export class Horizon {
   written(state: State): void {
     this.writtenRevision = state.revision;
     this.writtenSeq = state.next_seq - 1;
-    this.compactSeq = state.compact_seq;
   }
 }

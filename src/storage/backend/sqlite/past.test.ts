@@ -48,18 +48,19 @@ it("reads a skipped revision after compaction has removed every version before i
   await store.close();
 });
 
-it("reads a revision within a jump while a compaction is in progress", async () => {
+it("reads a skipped revision while a compaction is in progress", async () => {
   const store = await openLocally(mkdtempSync(join(tempDir, "store-")));
   const builder = new HistoryBuilder().put("gone").delete("gone");
   builder.revision = 1000;
-  await store.write(builder.put("").compactTo(500).memtable());
+  await store.write(builder.put("later").compactTo(500).memtable());
 
-  // The compaction pauses once it has removed both versions, before it records its progress.
+  // Each slice removes one version, and the slice that removes the deletion completes the compaction.
   const counts: number[] = [];
   const pause = async () => {
-    counts.push(store.history(afterRevision(700), 10, 1e6).length);
+    // Each read is at another revision, because the reader remembers its last search.
+    counts.push(store.history(afterRevision(700 + counts.length), 10, 1e6).length);
   };
-  await store.compact(rev(500), undefined, { batchRows: 2, pause });
+  await store.compact(rev(500), undefined, { batchRows: 1, pause });
   assert.deepEqual(counts, [1]);
   await store.close();
 });

@@ -7,13 +7,13 @@
  */
 
 import { sameBytes } from "../../../lib/bytes.ts";
-import { jumpRevisions } from "../../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
 import { LogTable } from "./log-table.ts";
 import type { Row } from "./record.ts";
 import { type MilestoneColumns, milestoneEvery } from "./schema.ts";
+import { readState } from "./state.ts";
 import { keyName, verifyMilestone } from "./verify-row.ts";
 
 /** Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us. */
@@ -32,6 +32,7 @@ export interface VersionLocation {
 }
 
 export class PastReader {
+  readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #horizon: Horizon;
   readonly #log: LogTable;
@@ -40,6 +41,7 @@ export class PastReader {
   #memo = { main: 0, sub: lastSub, seq: 0 };
 
   constructor(db: SqliteDatabase, file: string, horizon: Horizon) {
+    this.#db = db;
     this.#file = file;
     this.#horizon = horizon;
     this.#log = new LogTable(db, file);
@@ -78,23 +80,19 @@ export class PastReader {
 
     // Corrupt interior pages can misdirect the search, so only compaction may explain a missing row at `low`.
     const isMissing = low > 0 && lowest?.seq !== low;
-    if (isMissing && !this.#mayBeCompacted(main, lowest, above)) {
+    if (isMissing && !this.#mayBeCompacted(main, low)) {
       throw this.#corrupt(`row ${low} of log`, "a version is missing");
     }
     return low;
   }
 
-  /** Whether compaction may have removed the row before `above`, the first row after a position in revision `main`. */
-  #mayBeCompacted(main: number, lowest: Row | undefined, above: Bound): boolean {
-    const { compactRevision, compactSeq } = this.#horizon;
-    if (main <= compactRevision) return true;
+  /** Whether compaction may have removed row `seq`, the last one at or before a position in revision `main`. */
+  #mayBeCompacted(main: number, seq: number): boolean {
+    if (main <= this.#horizon.compactRevision) return true;
 
-    // If the history skips `main` and the compact revision, that row precedes both.
-    if (above.seq - 1 <= compactSeq) return true;
-
-    // `compactSeq` lags behind a running compaction. The empty key marks the end of a revision jump.
-    const isCompactedInJump = above.key === "" && compactRevision > above.modRevision - jumpRevisions;
-    return isCompactedInJump && (lowest?.modRevision ?? 0) < compactRevision;
+    // If the history skips `main` and the compact revision, the row precedes both. The horizon lags behind the
+    // writer, so only the database knows how far a running compaction is.
+    return seq <= readState(this.#db, this.#file).compact_seq;
   }
 
   /** Returns a position in `log` after (main, sub), or undefined if there is none. */
@@ -209,8 +207,6 @@ function continuesAfter({ chain }: Row, older: readonly number[], targetSeq: num
 interface Bound {
   readonly seq: number;
   readonly modRevision: number;
-  /** The stored key, if the position is that of a row. */
-  readonly key?: string;
 }
 
 /**

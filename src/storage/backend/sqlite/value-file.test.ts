@@ -119,11 +119,11 @@ it("overwrites freed blocks only after a sync and after the running read", { tim
   const options = { ...sizes, sync: false, isBulkLoad: false, readEpoch };
   const client = await WorkerClient.start({ file: join(dir, "store.db"), driver: undefined, options });
   const history = new HistoryBuilder().put("a", largeValue("old")).put("a", largeValue("new"));
-  await client.write(history.compactTo(3).memtable());
+  await client.write(history.put("small").put("small").compactTo(5).memtable());
   const epoch = new ReadEpoch(readEpoch);
   epoch.enter();
-  // One slice only: a compaction ends with a checkpoint.
-  await client.request({ kind: "compact", revision: 3, budgetMs: timeout, rowsMax: 1 });
+  // Only the first of two obsolete versions is removed, because a compaction ends with a checkpoint.
+  await client.request({ kind: "compact", revision: 5, budgetMs: timeout, rowsMax: 1 });
   const { state: freed, durable } = client.status;
   assert.equal(durable.applied_index, 0);
   const written = client.write(history.put("b", largeValue("other")).memtable());
