@@ -47,3 +47,27 @@ for (const versions of [1, milestoneEvery]) {
     await store.close();
   });
 }
+
+it("counts again when deletions leave a count that stopped early below the maximum", async () => {
+  const dir = mkdtempSync(join(tempDir, "store-"));
+  const history = new HistoryBuilder();
+  for (const key of keys) history.put(key);
+  const store = await openLocally(dir);
+  await store.write(history.memtable());
+
+  // The count stops after 100 keys, and 35 of these keys reach the maximum.
+  const bytesMax = 12_800;
+  const file = join(dir, fileName);
+  const db = (await sqliteDriver()).open(file, { readOnly: true });
+  const headroom = new Headroom(db, file, bytesMax);
+  assert.equal(onFullDisk(headroom), bytesMax);
+
+  const deleted = keys.slice(0, 90);
+  for (const key of deleted) history.delete(key);
+  await store.write(history.memtable());
+  for (const key of deleted)
+    headroom.replace(Buffer.from(key), { version: 1, chain: 0 }, { version: 0, chain: 1 });
+  assert.equal(onFullDisk(headroom), bytesMax);
+  db.close();
+  await store.close();
+});

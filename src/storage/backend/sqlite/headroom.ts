@@ -26,10 +26,14 @@ type LatestVersion = Pick<RecordFields, "version" | "chain">;
 
 export class Headroom {
   readonly #cur: KeyTable;
-  /** The sum over all live keys. Counted only once the disk is nearly full. */
+  readonly #bytesMax: number;
+  /** The sum over the live keys. Counted only once the disk is nearly full. */
   #bytes: number | undefined;
+  /** Below this, `#bytes` is no longer valid. A count that stopped early shows only that the maximum is reached. */
+  #validBytesMin = 0;
 
-  constructor(db: SqliteDatabase, file: string) {
+  constructor(db: SqliteDatabase, file: string, bytesMax = headroomBytesMax) {
+    this.#bytesMax = bytesMax;
     this.#cur = new KeyTable(db, file, "cur");
   }
 
@@ -38,9 +42,7 @@ export class Headroom {
     if (this.#bytes === undefined) return;
 
     this.#bytes += (copiesOf(next) - copiesOf(previous)) * (key.length + rowBytes);
-
-    // `#count` stops after enough keys for `headroomBytesMax`. Deleting keys that it has skipped can make the sum negative.
-    if (this.#bytes < 0) this.invalidate();
+    if (this.#bytes < this.#validBytesMin) this.invalidate();
   }
 
   /** Call after a rollback, and after changes that were not passed to `replace`. */
@@ -52,29 +54,32 @@ export class Headroom {
   bytes(databaseBytes: number, freeBytes: number): number {
     // The database holds each live key twice.
     const keyBytesMax = databaseBytes / 2;
-    const bound = Math.min(milestoneCopies * keyBytesMax, headroomBytesMax);
+    const bound = Math.min(milestoneCopies * keyBytesMax, this.#bytesMax);
 
     // Counting reads the live keys, so it is put off while the bound leaves most of the free space usable.
     const hasAmpleSpace = freeBytes > 2 * bound;
     if (this.#bytes === undefined && hasAmpleSpace) return bound;
 
     this.#bytes ??= this.#count();
-    return Math.min(this.#bytes, headroomBytesMax);
+    return Math.min(this.#bytes, this.#bytesMax);
   }
 
   /** Sums over the live keys. In a corrupt table, the sum covers only the keys before the corruption. */
   #count(): number {
-    // This many keys reach `headroomBytesMax`, however short they are.
-    const walk = { rowsMax: headroomBytesMax / copies / rowBytes };
+    // This many keys reach the maximum, however short they are.
+    const rowsMax = this.#bytesMax / copies / rowBytes;
+    let rows = 0;
     let bytes = 0;
     try {
-      this.#cur.walk({ from: noBytes, to: undefined }, walk, (row) => {
+      this.#cur.walk({ from: noBytes, to: undefined }, { rowsMax }, (row) => {
+        rows++;
         bytes += copiesOf(row) * (row.keyEnd - row.keyAt + rowBytes);
         return true;
       });
     } catch (error) {
       if (!isCorrupt(error)) throw error;
     }
+    this.#validBytesMin = rows < rowsMax ? 0 : this.#bytesMax;
     return bytes;
   }
 }
