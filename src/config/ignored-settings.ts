@@ -91,10 +91,11 @@ export function intendedFlag(name: string): string | undefined {
   const isPeer = path.length > 1 && path[0]!.startsWith("peer");
   const flag = isPeer && !leaf.startsWith("peer-") ? `peer-${leaf}` : leaf;
 
-  const byKey = entries.find(([, { yaml }]) => yaml !== undefined && resembles(name, yaml));
-  const flags = entries.map(([, option]) => option.flag);
   if (fieldOfFlag(flag)) return flag;
   if (fieldOfFlag(`initial-${flag}`)) return `initial-${flag}`;
+
+  const byKey = entries.find(([, { yaml }]) => yaml !== undefined && resembles(name, yaml));
+  const flags = entries.map(([, option]) => option.flag);
   return nearMiss(flag, flags) ?? flags.find((known) => known === `${flag}-file`) ?? byKey?.[1].flag;
 }
 
