@@ -343,7 +343,6 @@ const amongLongKeys = (fields: object) => async (f: Fixture) => {
   return { ...under("long/"), ...fields };
 };
 
-/** Once these keys exist, the bulk writes that prepare other cases time out: see "Long keys" in docs/operations/sizing.md. */
 const longKeys: Case[] = [
   { name: "KV/Range of long keys", request: amongLongKeys({}), bytesMin: 8 * fieldBytes },
   { name: "Explore/FindKeys among long keys", request: amongLongKeys({ part: nearMatch }) },
