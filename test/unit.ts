@@ -13,6 +13,7 @@ import { buildExecutable } from "../scripts/executable.ts";
 import { killOnExit, mustExec } from "./framework/exec.ts";
 import { compiledBinary, repository } from "./framework/paths.ts";
 import { scratchDir } from "./framework/scratch.ts";
+import { cleanEnvironment } from "./framework/server-process.ts";
 
 /** More than the cores of a small host, because many tests wait for timers or disk I/O. */
 const workers = 6;
@@ -82,7 +83,13 @@ const args = [
   "./src",
   "./test",
 ];
-const env = { ...engineSettings, ...process.env, ETCLITE_PROGRAM: server, ETCLITE_SQLITE_WORKER: worker };
+// A shell in which someone has followed the guides has variables such as ETCDCTL_ENDPOINTS.
+const env = {
+  ...cleanEnvironment(),
+  ...engineSettings,
+  ETCLITE_PROGRAM: server,
+  ETCLITE_SQLITE_WORKER: worker,
+};
 const tests = spawn(process.execPath, args, { cwd: repository, env, stdio: "inherit" });
 killOnExit(tests);
 
