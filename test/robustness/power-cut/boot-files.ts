@@ -59,7 +59,8 @@ export async function installPackages(): Promise<void> {
 
   console.error(`installing ${missing.join(" ")}`);
   const asRoot = process.getuid?.() === 0 ? "env" : "sudo";
-  const aptGet = `${asRoot} DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300`;
+  // `apt-get update` fails instead of waiting for another run of this suite, so the runs take turns.
+  const aptGet = `flock /etc/apt ${asRoot} DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300`;
   await onHost(`${aptGet} update; ${aptGet} install --yes --no-install-recommends ${missing.join(" ")}`);
 }
 
