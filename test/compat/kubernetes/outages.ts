@@ -100,7 +100,10 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
       240_000,
     );
   }
-  await report.check("the API server notices the loss of the quorum", () => quorumLoss(context), 240_000);
+  if (world.hasSharedLog)
+    await report.check("one of three members serves alone", () => lastMember(context), 240_000);
+  else
+    await report.check("the API server notices the loss of the quorum", () => quorumLoss(context), 240_000);
   await report.check("a second API server sees what the first one wrote", () => secondApi(context), 240_000);
   await api.stop();
   await stopStore(members);
@@ -216,6 +219,25 @@ async function quorumLoss(context: Context): Promise<void> {
   await Promise.all(lost.map((member) => world.restart(member, members)));
   await eventually("the API server is ready again", isReady, limits);
   await client.create(path, configMap("after"));
+}
+
+/** A shared log needs no quorum, so writes and watches continue through the remaining member. */
+async function lastMember(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const { client } = api;
+  const path = (await namespace(context, "alone"))("configmaps");
+  const watch = client.watch(path, { resourceVersion: (await client.list(path)).metadata.resourceVersion });
+
+  const lost = members.slice(1);
+  await Promise.all(lost.map(({ server }) => server.kill()));
+  // A request that was sent to a killed member fails, but may have been applied.
+  const exists = async () =>
+    [201, 409].includes((await client.send("POST", path, configMap("alone"))).status);
+  await eventually("a write succeeds", exists, { timeoutMs: 60_000, intervalMs: 200 });
+  await watch.until("the watch reports the write", ({ object }) => object.metadata.name === "alone");
+  watch.close();
+
+  await Promise.all(lost.map((member) => world.restart(member, members)));
 }
 
 /** Asserts that every acknowledged write exists and that the watch received it exactly once. */

@@ -80,6 +80,10 @@ export class World {
     this.#sharedLog = sharedLog;
   }
 
+  get hasSharedLog(): boolean {
+    return this.#sharedLog !== undefined;
+  }
+
   /** With `sharedLog`, every store keeps its log in a schema of that server instead of running Raft. */
   static async create(
     dir: string,
