@@ -63,12 +63,12 @@ const chunk = (bytes: Uint8Array) =>
   Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]);
 
 /** Once a member has seen its peer, it aborts a dial that takes longer than `redialMinMs`, and the peer logs a lost stream. */
-const patientLimits = { redialMinMs: 2_000, redialMaxMs: 2_000 };
+const slowRedial = { redialMinMs: 2_000, redialMaxMs: 2_000 };
 
 describe("hostile requests", () => {
   it("that fill the port neither lock a member out nor close its streams", async () => {
-    const a = await TestMember.start({ id: 1, admission: { connectionsMax: 12 }, limits: patientLimits });
-    const b = await TestMember.start({ id: 2, limits: patientLimits });
+    const a = await TestMember.start({ id: 1, admission: { connectionsMax: 12 }, limits: slowRedial });
+    const b = await TestMember.start({ id: 2, limits: slowRedial });
     const fill = async () => {
       const stalled = `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nx`;
       const flood = Array.from({ length: 40 }, (_, index) => raw(a, index % 4 === 0 ? "" : stalled));
@@ -110,9 +110,9 @@ describe("hostile requests", () => {
     const a = await TestMember.start({
       id: 1,
       admission: { anonymousBytes: 100_000 },
-      limits: patientLimits,
+      limits: slowRedial,
     });
-    const b = await TestMember.start({ id: 2, limits: patientLimits });
+    const b = await TestMember.start({ id: 2, limits: slowRedial });
     a.transport.add(peerOf(b));
     b.transport.add(peerOf(a));
     await untilConnected([a, b]);
