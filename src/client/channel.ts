@@ -9,6 +9,7 @@ import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import { errors } from "../codec/errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
+import type { HttpProxy } from "../transport/http1/proxy.ts";
 import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError, sendLimitError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint, usesTls } from "./endpoint.ts";
@@ -21,6 +22,8 @@ export interface ChannelOptions {
   readonly tls?: ConnectionOptions | undefined;
   /** Replaces `tls` for each connection attempt, so that a renewed certificate is used. A failure fails the attempt. */
   readonly loadTls?: ((signal: AbortSignal) => Promise<ConnectionOptions | undefined>) | undefined;
+  /** Selects the HTTP proxy for a TCP endpoint. Default: all connections are direct. */
+  readonly proxyFor?: ((endpoint: Endpoint) => HttpProxy | undefined) | undefined;
   readonly keepAlive?: KeepAlive;
   /** Larger requests are rejected without being sent. Default: 2 MiB. */
   readonly maxSendBytes?: number;
@@ -166,7 +169,8 @@ class Subchannel {
     const { loadTls, keepAlive = noKeepAlive } = this.#options;
     const { signal } = this.#closed;
     const tls = (await loadTls?.(signal)) ?? this.#options.tls;
-    const socket = await dial(this.endpoint, { tls, timeoutMs: connectTimeoutMs, signal });
+    const proxy = this.#options.proxyFor?.(this.endpoint);
+    const socket = await dial(this.endpoint, { tls, proxy, timeoutMs: connectTimeoutMs, signal });
     const close = (): void => connection.close();
     const connection = new ClientConnection(socket, keepAlive, () =>
       signal.removeEventListener("abort", close),

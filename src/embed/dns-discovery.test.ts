@@ -33,7 +33,7 @@ describe("discovery by DNS", () => {
     clusterFromDns(
       { name: "me", discoverySrv, discoverySrvName, initialAdvertisePeerUrls: [parseEtcdUrl(advertised)] },
       {
-        srv: (name) => lookupSrv(name, [dns.server]),
+        srv: (name) => lookupSrv(name, dns.resolver),
         host: async (name) => {
           const found = addresses[name.replace(/\.$/, "")];
           if (found === undefined) throw new Error(`lookup ${name}: no such host`);
@@ -60,7 +60,7 @@ describe("discovery by DNS", () => {
     });
     await assert.rejects(
       discover("nowhere.test", "", "http://one.plain.test:2380"),
-      /error querying DNS SRV records for _etcd-server-ssl lookup _etcd-server-ssl\._tcp\.nowhere\.test: no such host/,
+      /error querying DNS SRV records for _etcd-server-ssl lookup _etcd-server-ssl\._tcp\.nowhere\.test on [\d.:]+: no such host/,
     );
     await assert.rejects(
       discover("wrong.test", "", "http://one.plain.test:2380"),

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
+import { proxyFor } from "../../transport/http1/proxy.ts";
 import { TestCa } from "../../transport/testing/test-ca.ts";
 import { openTarget } from "../open-target.ts";
 import { type BackupTarget, readAll } from "../target.ts";
 import { setS3Variables, TestProxy, webIdentityResponse } from "../testing/aws-environment.ts";
 import { errorResponse, SmallS3 } from "../testing/small-s3.ts";
 import { listAll } from "../testing/target-suite.ts";
-import { proxyFor } from "./proxy.ts";
 
 const ca = await TestCa.create();
 const certificate = await ca.issue({

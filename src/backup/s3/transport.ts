@@ -7,12 +7,13 @@ import type { Duplex } from "node:stream";
 import tls, { type SecureContext } from "node:tls";
 import { HttpRequest } from "@smithy/core/protocols";
 import { NodeHttpHandler } from "@smithy/node-http-handler";
-import { defaultPort, type HttpProxy, proxyFor } from "./proxy.ts";
+import { socketLookup } from "../../lib/runtime/lookup-host.ts";
+import { defaultPort, type HttpProxy, proxyFor } from "../../transport/http1/proxy.ts";
 import type { Secrets } from "./s3-error.ts";
 
 const connectTimeoutMs = 10_000;
 const idleTimeoutMs = 60_000;
-const pooling = { keepAlive: true, maxSockets: 50 };
+const pooling = { keepAlive: true, maxSockets: 50, ...socketLookup };
 
 /**
  * Trusts the runtime's CAs, the system CA store (or `SSL_CERT_FILE`) and the PEM file at `bundlePath`.
@@ -102,7 +103,8 @@ class TunnelAgent extends https.Agent {
   constructor(proxy: HttpProxy, secureContext: SecureContext) {
     super({ ...pooling, secureContext });
     this.#proxy = proxy;
-    this.#proxyAgent = proxy.protocol === "https:" ? tlsAgentFor(proxy, secureContext) : new http.Agent();
+    this.#proxyAgent =
+      proxy.protocol === "https:" ? tlsAgentFor(proxy, secureContext) : new http.Agent(socketLookup);
   }
 
   override createConnection(

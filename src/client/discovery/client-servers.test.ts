@@ -19,7 +19,7 @@ describe("discoverServers", () => {
   after(() => dns?.close());
 
   it("returns TLS servers before plaintext ones, ordered by priority", async () => {
-    const found = await discoverServers("both.test", "", [dns.server]);
+    const found = await discoverServers("both.test", "", dns.resolver);
     assert.deepEqual(found.map(urlOfServer), [
       "https://one.both.test.:2379",
       "https://two.both.test.:12379",
@@ -28,15 +28,15 @@ describe("discoverServers", () => {
   });
 
   it("looks up the given service name", async () => {
-    const found = await discoverServers("both.test", "blue", [dns.server]);
+    const found = await discoverServers("both.test", "blue", dns.resolver);
     assert.deepEqual(found.map(urlOfServer), ["http://blue.both.test.:1"]);
   });
 
   it("rejects with etcd's error if there are no records", async () => {
-    await assert.rejects(discoverServers("none.test", "", [dns.server]), {
+    await assert.rejects(discoverServers("none.test", "", dns.resolver), {
       message:
-        "dns lookup errors: lookup _etcd-client-ssl._tcp.none.test: no such host and " +
-        "lookup _etcd-client._tcp.none.test: no such host",
+        `dns lookup errors: lookup _etcd-client-ssl._tcp.none.test on ${dns.server}: no such host and ` +
+        `lookup _etcd-client._tcp.none.test on ${dns.server}: no such host`,
     });
   });
 });

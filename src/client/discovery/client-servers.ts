@@ -1,4 +1,5 @@
 /** Discovers a cluster's client endpoints from the DNS SRV records of a domain. */
+import type { NameResolver } from "../../lib/runtime/lookup-host.ts";
 import { lookupSrv } from "../../lib/runtime/lookup-srv.ts";
 
 export interface DiscoveredServer {
@@ -12,13 +13,13 @@ export interface DiscoveredServer {
 }
 
 /**
- * Returns the TLS servers followed by the plaintext ones. `dnsServers` defaults to the system's resolvers.
+ * Returns the TLS servers followed by the plaintext ones.
  * @throws Error with etcd's text if there are no records.
  */
 export async function discoverServers(
   domain: string,
   serviceName: string,
-  dnsServers?: readonly string[],
+  resolver?: NameResolver,
 ): Promise<DiscoveredServer[]> {
   const suffix = serviceName === "" ? "" : `-${serviceName}`;
   const found: DiscoveredServer[] = [];
@@ -28,7 +29,7 @@ export async function discoverServers(
     [`_etcd-client${suffix}`, false],
   ] as const) {
     try {
-      for (const { name: host, ...record } of await lookupSrv(`${service}._tcp.${domain}`, dnsServers))
+      for (const { name: host, ...record } of await lookupSrv(`${service}._tcp.${domain}`, resolver))
         found.push({ host, ...record, isSecure });
     } catch (error) {
       failures.push((error as Error).message);

@@ -1,17 +1,23 @@
 /** Opens the socket for a connection. Errors use the texts of Go's dialer. */
-import { connect, isIP, type LookupFunction, type Socket } from "node:net";
+import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
-import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
+import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/dial-host.ts";
+import type { HttpProxy } from "../../transport/http1/proxy.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { type Endpoint, usesTls } from "../endpoint.ts";
 
 export interface DialOptions {
   /** TLS options; undefined if the client has none. */
   readonly tls: ConnectionOptions | undefined;
+  /** The proxy that opens a tunnel to a TCP endpoint. Undefined for a direct connection. */
+  readonly proxy?: HttpProxy | undefined;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
+
+/** Detects a server that has vanished while the connection is idle. The same as Go's default. */
+const keepAliveDelayMs = 15_000;
 
 /**
  * Connects to `endpoint` and performs the TLS handshake if required.
@@ -24,11 +30,15 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
     const { port } = endpoint.address;
     throw new Error(`transport: Error while dialing: dial tcp: address ${port}: invalid port`);
   }
-  const lookup = await lookupFor(endpoint);
-  const connecting = connect({ ...endpoint.address, ...(lookup && { lookup }) });
-  const socket = await waitForSocket(connecting, "connect", options, (error) => dialText(endpoint, error));
-  socket.setNoDelay(true);
+
+  const socket = await withDialLimits(options, (signal) => open(endpoint, options.proxy, signal)).catch(
+    (cause: Error) => {
+      throw new Error(dialText(endpoint, options.proxy, cause), { cause });
+    },
+  );
+  socket.setNoDelay(true).setKeepAlive(true, keepAliveDelayMs);
   if (!isSecure) return socket;
+
   const { connectVerified, verified } = await import("../../transport/tls/connect-verified.ts");
   const name = endpoint.serverName;
   const secure = connectVerified({
@@ -38,64 +48,34 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
     ALPNProtocols: ["h2"],
     ...tls,
   });
-  await waitForSocket(
-    secure,
-    verified,
-    options,
-    (error) => `transport: authentication handshake failed: ${handshakeText(error)}`,
-  );
-  return secure;
-}
-
-/** Loads the resolver only for host names; most commands connect to an IP address. */
-async function lookupFor({ address }: Endpoint): Promise<LookupFunction | undefined> {
-  if (!("host" in address) || isIP(address.host) !== 0) return undefined;
-  return (await import("../../lib/runtime/lookup-host.ts")).lookupForSocket;
-}
-
-function waitForSocket<S extends Socket>(
-  socket: S,
-  event: string,
-  { timeoutMs, signal }: DialOptions,
-  formatError: (error: Error) => string,
-): Promise<S> {
-  return new Promise((resolve, reject) => {
-    const timer = new IoAwareTimer(timeoutMs, () => fail(new Error("i/o timeout")));
-    const cleanUp = (): void => {
-      timer.cancel();
-      signal?.removeEventListener("abort", onAbort);
-      socket.removeListener("error", fail);
-      socket.removeListener("close", onClose);
-      socket.removeListener(event, onReady);
-    };
-    const fail = (error: Error): void => {
-      cleanUp();
-      socket.destroy();
-      reject(new Error(formatError(error), { cause: error }));
-    };
-    const onClose = (): void => fail(new Error("EOF"));
-    const onAbort = (): void => fail(new Error("operation was canceled"));
-    const onReady = (): void => {
-      cleanUp();
-      resolve(socket);
-    };
-    // An error can follow `event` before the caller has the socket. It is then available as `socket.errored`.
-    socket.on("error", () => {});
-    socket.once("error", fail);
-    socket.once("close", onClose);
-    socket.once(event, onReady);
-    signal?.addEventListener("abort", onAbort);
-    if (signal?.aborted) onAbort();
+  return withDialLimits(options, (signal) => whenReady(secure, signal, verified)).catch((cause: Error) => {
+    throw new Error(`transport: authentication handshake failed: ${handshakeText(cause)}`, { cause });
   });
+}
+
+async function open(
+  { address }: Endpoint,
+  proxy: HttpProxy | undefined,
+  signal: AbortSignal,
+): Promise<Socket> {
+  if ("path" in address) return whenReady(connect(address), signal);
+
+  const { hostname, port } = proxy ?? { hostname: address.host, port: address.port };
+  const socket = await dialHost(hostname, { open: (host) => connect({ host, port }), signal });
+  if (proxy === undefined) return socket;
+
+  const { openTunnel } = await import("./tunnel.ts");
+  return openTunnel(socket, proxy, address, signal);
 }
 
 const codeOf = (error: Error): string => (error as { code?: string }).code ?? "";
 
-function dialText(endpoint: Endpoint, error: Error): string {
+function dialText(endpoint: Endpoint, proxy: HttpProxy | undefined, error: Error): string {
+  const target = proxy === undefined ? endpoint.dialAddress : `tcp ${proxy.hostname}:${proxy.port}`;
   const detail =
     error.name === "LookupError"
       ? `dial tcp: ${error.message}`
-      : `dial ${endpoint.dialAddress}: ${dialErrorTexts[codeOf(error)] ?? error.message}`;
+      : `dial ${target}: ${dialErrorTexts[codeOf(error)] ?? error.message}`;
   return `transport: Error while dialing: ${detail}`;
 }
 

@@ -1,5 +1,6 @@
 /** Builds client options from the flags: endpoints, TLS and credentials. */
 import type { ClientOptions } from "../../client/client.ts";
+import { proxySelector } from "../../client/http2/select-proxy.ts";
 import type { FlagValues } from "../flags/flags.ts";
 import { badArguments, Exit, ExitCode, orExit } from "./exit.ts";
 import type { CtlIo } from "./io.ts";
@@ -29,11 +30,12 @@ export async function optionsFromFlags(call: Invocation): Promise<ClientOptions>
       skipsVerify: flags.bool("insecure-skip-tls-verify"),
     })),
     connectTimeoutMs: flags.durationMs("dial-timeout") || undefined,
-    ...limitsFromFlags(call),
+    ...transportOptions(call),
   };
 }
 
-export function limitsFromFlags({ flags }: Invocation): Partial<ClientOptions> {
+/** The options that all of a command's clients share: the proxy, keepalive and message sizes. */
+export function transportOptions({ flags, io }: Invocation): Partial<ClientOptions> {
   const send = Number(flags.int("max-request-bytes"));
   const receive = Number(flags.int("max-recv-bytes"));
   if (receive > 0 && send > receive) {
@@ -43,6 +45,7 @@ export function limitsFromFlags({ flags }: Invocation): Partial<ClientOptions> {
     );
   }
   return {
+    proxyFor: proxySelector(io.env),
     keepAlive: {
       // Like grpc-go, ping at most every 10 s. Servers close connections that ping too often.
       timeMs: Math.max(10_000, flags.durationMs("keepalive-time")),

@@ -29,7 +29,7 @@ interface ClientState {
   readonly options: ClientOptions;
   isConnected: boolean;
   readonly diagnoses: Map<string, Diagnosis>;
-  readonly failures: Map<string, { readonly endpoint: Endpoint; readonly error: Error }>;
+  readonly failures: Map<string, Error>;
 }
 
 export class ConnectionHints {
@@ -70,7 +70,7 @@ export class ConnectionHints {
           client.isConnected = true;
           return false;
         }
-        client.failures.set(endpoint.text, { endpoint, error });
+        client.failures.set(endpoint.text, error);
         if (!this.isEager || client.isConnected) return false;
         return performance.now() >= deadlineMs || this.#isPermanent(client, endpoint, error);
       },
@@ -108,7 +108,8 @@ export class ConnectionHints {
 
   async #isPermanent(client: ClientState, endpoint: Endpoint, error: Error): Promise<boolean> {
     const { diagnose } = await import("./diagnose.ts");
-    const diagnosis = await diagnose(endpoint, error, client.options.tls);
+    const { tls, proxyFor } = client.options;
+    const diagnosis = await diagnose(endpoint, error, tls, proxyFor?.(endpoint));
     client.diagnoses.set(endpoint.text, diagnosis);
     return diagnosis.isPermanent;
   }
@@ -126,9 +127,11 @@ export class ConnectionHints {
     const endpoints = [...new Set(options.endpoints)].filter((text) => hasWaited || failures.has(text));
     return Promise.all(
       endpoints.map(async (text) => {
-        const failure = failures.get(text);
-        if (failure === undefined) return { text: unresponsiveHint(parseEndpoint(text)), isPermanent: false };
-        return diagnoses.get(text) ?? (await diagnose(failure.endpoint, failure.error, options.tls));
+        const endpoint = parseEndpoint(text);
+        const proxy = options.proxyFor?.(endpoint);
+        const error = failures.get(text);
+        if (error === undefined) return { text: unresponsiveHint(endpoint, proxy), isPermanent: false };
+        return diagnoses.get(text) ?? (await diagnose(endpoint, error, options.tls, proxy));
       }),
     );
   }

@@ -6,6 +6,8 @@ import { X509Certificate } from "node:crypto";
 import { connect as connectPlain, isIPv6 } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { type Endpoint, usesTls } from "../../client/endpoint.ts";
+import { socketLookup } from "../../lib/runtime/lookup-host.ts";
+import type { HttpProxy } from "../../transport/http1/proxy.ts";
 import { clientPreface, frameSettings } from "../../transport/http2/protocol.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "../../transport/tls/certificate-names.ts";
 
@@ -22,11 +24,12 @@ const dayMs = 86_400_000;
 const permanent = (text: string): Diagnosis => ({ text, isPermanent: true });
 const transient = (text: string): Diagnosis => ({ text, isPermanent: false });
 
-/** Explains why connecting to `endpoint` failed with `error`. `tls` holds the TLS options used, if any. */
+/** Explains why connecting to `endpoint` failed with `error`. `tls` and `proxy` are those used, if any. */
 export async function diagnose(
   endpoint: Endpoint,
   error: Error,
   tls: ConnectionOptions | undefined,
+  proxy?: HttpProxy,
 ): Promise<Diagnosis> {
   const where = endpoint.target;
   if (/\s/.test(where)) return permanent(`"${where}" contains a space: separate endpoints with commas`);
@@ -35,6 +38,9 @@ export async function diagnose(
       `"${where}" is not a valid endpoint: expected HOST:PORT with a port of at most 65535 and no path`,
     );
   }
+  // A direct probe would say nothing about that route.
+  if (proxy !== undefined) return transient(`${proxyHint(endpoint, proxy)} (${error.message})`);
+
   switch (codeOf(error)) {
     case "ECONNREFUSED":
       if (!namesPort(endpoint)) {
@@ -72,8 +78,13 @@ function isAddress({ target, address }: Endpoint): boolean {
 /**
  * The hint for an endpoint that neither accepts nor refuses connections, or accepts them and sends nothing.
  */
-export const unresponsiveHint = ({ target }: Endpoint): string =>
-  `${target} is not responding: is this etcd's client port, or is a firewall dropping packets?`;
+export const unresponsiveHint = (endpoint: Endpoint, proxy?: HttpProxy): string =>
+  proxy === undefined
+    ? `${endpoint.target} is not responding: is this etcd's client port, or is a firewall dropping packets?`
+    : proxyHint(endpoint, proxy);
+
+const proxyHint = ({ target }: Endpoint, { hostname, port }: HttpProxy): string =>
+  `no connection to ${target} through the proxy ${hostname}:${port} in HTTPS_PROXY: to connect directly, add the host to NO_PROXY`;
 
 const namesPort = ({ address, authority }: Endpoint): boolean => "path" in address || /:\d+$/.test(authority);
 
@@ -191,6 +202,7 @@ function probeTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Pr
       ...(isName ? { servername: serverName } : {}),
       ...tls,
       ...address,
+      ...socketLookup,
       ALPNProtocols: ["h2"],
       rejectUnauthorized: false,
     });
@@ -211,7 +223,7 @@ function probeTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Pr
 /** Whether the server responds to a plaintext HTTP/2 preface with a SETTINGS frame. */
 function speaksPlainHttp2({ address }: Endpoint): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connectPlain(address);
+    const socket = connectPlain({ ...address, ...socketLookup });
     const end = (result: boolean): void => {
       clearTimeout(timer);
       socket.on("error", () => {});

@@ -1,9 +1,9 @@
 /** The names and addresses of members, and which of them is this host. */
 import { createSocket } from "node:dgram";
-import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { BlockList, isIP, isIPv4 } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
+import { lookupHost } from "../../lib/runtime/lookup-host.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 
 /** A member's name and address. The client port is the one before `peerPort`. */
@@ -84,7 +84,7 @@ export function urlsOf(member: Placement): Record<string, string> {
 const withoutBrackets = (host: string): string => host.replace(/[[\]]/g, "");
 export const isIpAddress = (host: string): boolean => isIP(withoutBrackets(host)) !== 0;
 
-const resolveHost = (host: string) => lookup(withoutBrackets(host), { all: true }).catch(() => []);
+const resolveHost = (host: string) => lookupHost(withoutBrackets(host)).catch(() => []);
 
 export async function isLocalHost(host: string): Promise<boolean> {
   if (host === hostname() || isLoopback(host)) return true;

@@ -1,66 +1,49 @@
 /**
- * Hostname resolution for all outgoing connections and for URL comparison. It differs from the runtimes'
- * default in three ways, to match what etcd users expect.
+ * Name resolution for all outgoing connections, certificate checks and URL comparisons. No result is kept, because a container that
+ * restarts has a new address under its old name.
  *
- * On Bun, it uses the c-ares resolver, which needs no threads. By default, Bun calls the system resolver in
- * the thread pool that also writes and syncs files, which has two threads on a small host. An unresponsive
- * DNS server would block them for many seconds and stall all durable writes.
- *
- * A name with a trailing dot (`etcd-0.etcd.default.svc.cluster.local.`) matches its /etc/hosts entry without
- * the dot.
- *
- * `localhost` resolves to loopback even if neither /etc/hosts nor DNS defines it (RFC 6761, section 6.3).
+ * Like etcd, this uses a stub resolver on Linux, and elsewhere the system's resolver, which alone knows that system's configuration.
  */
 import type { LookupAddress } from "node:dns";
-import { readFile } from "node:fs/promises";
 import { isIP, type LookupFunction } from "node:net";
 import { dns } from "./lazy-builtins.ts";
+import { LookupError } from "./lookup-error.ts";
+import { StubResolver } from "./stub-resolver.ts";
 
-/** A hostname does not exist or cannot currently be resolved. */
-export class LookupError extends Error {
-  override readonly name = "LookupError";
-  /** The `node:dns` error code, such as `ENOTFOUND`. */
-  readonly code: string;
+export type NameResolver = Pick<StubResolver, "addressesOf" | "namesOf" | "servicesOf">;
 
-  constructor(hostname: string, cause: unknown) {
-    const code = String((cause as { code?: unknown }).code ?? (cause as Error).message).replace(/^DNS_/, "");
-    super(`lookup ${hostname}: ${goMessages[code] ?? code}`, { cause });
-    this.code = code;
-  }
-}
+const asLookupError = (name: string) => (cause: unknown) => Promise.reject(new LookupError(name, cause));
 
-/** Go's messages for resolver errors. */
-const goMessages: Readonly<Record<string, string>> = {
-  ENOTFOUND: "no such host",
-  ENODATA: "no such host",
-  EAI_AGAIN: "server misbehaving",
-  ESERVFAIL: "server misbehaving",
-  ETIMEOUT: "i/o timeout",
-  ECONNREFUSED: "connection refused",
+/** Each query has its own `Resolver`, because the default one keeps responses. */
+const platformResolver: NameResolver = {
+  async addressesOf(name) {
+    // Not every system defines the fully qualified form.
+    const host = name.replace(/^localhost\.$/i, "localhost");
+    const found = await dns().lookup(host, { all: true }).catch(asLookupError(name));
+    return found.map(({ address }) => address);
+  },
+  namesOf: (address) => new (dns().Resolver)().reverse(address).catch(asLookupError(address)),
+  async servicesOf(name) {
+    const records = await new (dns().Resolver)().resolveSrv(name).catch(asLookupError(name));
+    return records.map(({ name: target, ...record }) => ({ target, ...record }));
+  },
 };
 
+export const nameResolver: NameResolver =
+  process.platform === "linux" ? new StubResolver() : platformResolver;
+
 /**
- * Resolves a hostname to its addresses, in order of preference. An IP address resolves to itself.
+ * Resolves a host name to its addresses, IPv4 first. An IP address resolves to itself.
  * @throws LookupError if the name cannot be resolved.
  */
 export async function lookupHost(hostname: string): Promise<readonly LookupAddress[]> {
-  const family = isIP(hostname);
-  if (family !== 0) return [{ address: hostname, family }];
-  const name = hostname.replace(/\.$/, "").toLowerCase();
-  if (name !== hostname.toLowerCase()) {
-    const found = await inHostsFile(name);
-    if (found.length > 0) return found;
-  }
-  try {
-    return await queryResolver(hostname);
-  } catch (cause) {
-    if (name === "localhost") return loopback;
-    throw new LookupError(hostname, cause);
-  }
+  const addresses = isIP(hostname) === 0 ? await nameResolver.addressesOf(hostname) : [hostname];
+  return [...new Set(addresses)]
+    .map((address) => ({ address, family: isIP(address) }))
+    .sort((a, b) => a.family - b.family);
 }
 
-/** The `lookup` option for `node:net` and `node:tls` sockets. */
-export const lookupForSocket: LookupFunction = (hostname, { all, family }, callback) => {
+const lookupForSocket: LookupFunction = (hostname, { all, family }, callback) => {
   lookupHost(hostname).then(
     (found) => {
       const fitting = found.filter((one) => one.family === family);
@@ -72,38 +55,8 @@ export const lookupForSocket: LookupFunction = (hostname, { all, family }, callb
   );
 };
 
-const loopback: readonly LookupAddress[] = [
-  { address: "127.0.0.1", family: 4 },
-  { address: "::1", family: 6 },
-];
-
-interface BunDns {
-  lookup(hostname: string, options: { backend: "c-ares" }): Promise<LookupAddress[]>;
-}
-
 /**
- * Bun's DNS API, used only on Linux. On other platforms, Bun's default resolver either does not use the
- * thread pool or is the only one that can resolve all names.
+ * Options for a socket that the runtime connects by name, such as that of `node:http`. The runtime abandons an address when it tries
+ * the next one, by default after 250 ms, which a slow link needs for the handshake. Prefer `dialHost`, which abandons none.
  */
-const bunDns = process.platform === "linux" ? (globalThis as { Bun?: { dns: BunDns } }).Bun?.dns : undefined;
-
-async function queryResolver(hostname: string): Promise<LookupAddress[]> {
-  if (bunDns === undefined) return dns().lookup(hostname, { all: true });
-  try {
-    return await bunDns.lookup(hostname, { backend: "c-ares" });
-  } catch (error) {
-    // c-ares reads /etc/resolv.conf only once. Reload it, so that a retry uses the current servers.
-    const servers = new (dns().Resolver)().getServers();
-    if (servers.join() !== dns().getServers().join()) dns().setServers(servers);
-    throw error;
-  }
-}
-
-async function inHostsFile(name: string): Promise<LookupAddress[]> {
-  const text = await readFile("/etc/hosts", "utf8").catch(() => "");
-  const lines = text.split("\n").map((line) => line.replace(/#.*/, "").trim().toLowerCase().split(/\s+/));
-  return lines
-    .filter(([, ...names]) => names.some((other) => other.replace(/\.$/, "") === name))
-    .map(([address = ""]) => ({ address, family: isIP(address) }))
-    .filter(({ family }) => family !== 0);
-}
+export const socketLookup = { lookup: lookupForSocket, autoSelectFamilyAttemptTimeout: 2_000 } as const;

@@ -1,11 +1,12 @@
 /** Dials TCP, Unix socket and TLS connections to peers. */
-import { connect, isIP, type Socket } from "node:net";
+import { connect, isIP, type NetConnectOpts, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { LookupError, lookupForSocket } from "../../lib/runtime/lookup-host.ts";
+import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/dial-host.ts";
+import { LookupError } from "../../lib/runtime/lookup-error.ts";
 import { useDirectIo } from "../../lib/runtime/socket-internals.ts";
 import { certificateErrorOf } from "../tls/client-error.ts";
 import { connectVerified, verified } from "../tls/connect-verified.ts";
@@ -43,80 +44,56 @@ export async function dial(url: EtcdUrl, options: DialOptions): Promise<Socket> 
   }
 
   const tlsOptions = isPlain(url) ? undefined : await options.tls?.clientOptions();
-  if (options.signal?.aborted) throw aborted();
-  return await connected(url, options, tlsOptions);
+  let socket: Socket;
+  try {
+    socket = await withDialLimits(options, (signal) => open(url, tlsOptions, options.localAddress, signal));
+  } catch (cause) {
+    throw options.signal?.aborted ? aborted() : dialError(url, cause as Error);
+  }
+
+  const rejection = isPlain(url)
+    ? undefined
+    : options.tls?.serverIdentityError?.(socket as TLSSocket, tlsOptions);
+  if (rejection !== undefined) {
+    socket.destroy();
+    throw new Error(`dial ${describeAddress(url)}: ${rejection}`);
+  }
+
+  socket.setNoDelay(true);
+  socket.setKeepAlive(true, keepAliveDelayMs);
+  socket.pause();
+  useDirectIo(socket);
+  return socket;
 }
 
 const isPlain = ({ scheme }: EtcdUrl): boolean => scheme === "http" || scheme === "unix";
 
-function connected(
-  url: EtcdUrl,
-  { clock, timeoutMs, signal, tls, localAddress }: DialOptions,
-  tlsOptions: ConnectionOptions | undefined,
-): Promise<Socket> {
-  return new Promise((resolve, reject) => {
-    const { socket, ready } = openSocket(url, tlsOptions, localAddress);
-
-    const cleanUp = (): void => {
-      timer.cancel();
-      signal?.removeEventListener("abort", onAbort);
-      socket.removeListener("error", onError);
-      socket.removeListener("close", onClose);
-      socket.removeListener(ready, onReady);
-    };
-    const fail = (error: Error): void => {
-      cleanUp();
-      socket.destroy();
-      reject(error);
-    };
-
-    const onError = (cause: Error): void => fail(dialError(url, cause));
-    const onClose = (): void => fail(new Error(`dial ${describeAddress(url)}: EOF`));
-    const onAbort = (): void => fail(aborted());
-    const onReady = (): void => {
-      const rejection = isPlain(url)
-        ? undefined
-        : tls?.serverIdentityError?.(socket as TLSSocket, tlsOptions);
-      if (rejection !== undefined) {
-        fail(new Error(`dial ${describeAddress(url)}: ${rejection}`));
-        return;
-      }
-
-      cleanUp();
-      socket.setNoDelay(true);
-      socket.setKeepAlive(true, keepAliveDelayMs);
-      socket.pause();
-      useDirectIo(socket);
-      resolve(socket);
-    };
-
-    const timer = clock.after(timeoutMs, () => fail(new Error(`dial ${describeAddress(url)}: i/o timeout`)));
-    // A socket can emit errors while it is destroyed, and before the caller has added its own listener.
-    socket.on("error", () => {});
-    socket.once("error", onError);
-    socket.once("close", onClose);
-    socket.once(ready, onReady);
-    signal?.addEventListener("abort", onAbort);
-  });
-}
-
-function openSocket(
+function open(
   url: EtcdUrl,
   tlsOptions: ConnectionOptions | undefined,
   localAddress: string | undefined,
-): { socket: Socket; ready: string } {
-  const from = localAddress === undefined ? {} : { localAddress };
-  const target =
-    url.socketPath === ""
-      ? { host: url.hostname || "localhost", port: url.port, lookup: lookupForSocket, ...from }
-      : { path: url.socketPath };
-  if (isPlain(url)) return { socket: connect(target), ready: "connect" };
-
+  signal: AbortSignal,
+): Promise<Socket> {
+  const host = url.hostname || "localhost";
   // Server Name Indication does not allow an IP address.
-  const isHostName = url.hostname !== "" && isIP(url.hostname) === 0;
-  const named = isHostName ? { servername: hostForRequest(url.hostname) } : {};
-  const socket = connectVerified({ ...target, ...named, ALPNProtocols: ["http/1.1"], ...tlsOptions });
-  return { socket, ready: verified };
+  const named = isIP(host) === 0 ? { servername: hostForRequest(host) } : {};
+  const readyEvent = isPlain(url) ? "connect" : verified;
+  const openSocket = (target: NetConnectOpts): Socket =>
+    isPlain(url)
+      ? connect(target)
+      : connectVerified({ ...target, ...named, ALPNProtocols: ["http/1.1"], ...tlsOptions });
+
+  if (url.socketPath !== "") {
+    signal.throwIfAborted();
+    return whenReady(openSocket({ path: url.socketPath }), signal, readyEvent);
+  }
+
+  const from = localAddress === undefined ? {} : { localAddress };
+  return dialHost(host, {
+    open: (address) => openSocket({ host: address, port: url.port, ...from }),
+    readyEvent,
+    signal,
+  });
 }
 
 function describeAddress(url: EtcdUrl): string {

@@ -11,8 +11,8 @@ before(async () => {
 });
 
 const failingResolver: Resolver = {
-  reverse: () => Promise.reject(new Error("no such host")),
-  lookup: () => Promise.reject(new Error("no such host")),
+  reverse: (address) => Promise.reject(new Error(`lookup ${address}: no such host`)),
+  lookup: (name) => Promise.reject(new Error(`lookup ${name}: no such host`)),
 };
 
 async function certificate(spec: { dns?: string[]; ips?: string[] }): Promise<X509Certificate> {

@@ -4,8 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { goQuote } from "../../lib/go-quote.ts";
-import { dns } from "../../lib/runtime/lazy-builtins.ts";
-import { lookupHost } from "../../lib/runtime/lookup-host.ts";
+import { lookupHost, nameResolver } from "../../lib/runtime/lookup-host.ts";
 import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 
 export interface Resolver {
@@ -16,7 +15,7 @@ export interface Resolver {
 }
 
 export const systemResolver: Resolver = {
-  reverse: (address) => dns().reverse(address),
+  reverse: (address) => nameResolver.namesOf(address),
   lookup: async (name) => (await lookupHost(name)).map(({ address }) => address),
 };
 
@@ -54,18 +53,18 @@ async function matchesDnsName(
   resolver: Resolver,
 ): Promise<boolean | string> {
   let failure: string | undefined;
-  const recordFailure = (what: string) => (cause: Error) => {
-    failure = `lookup ${what}: ${cause.message}`;
+  const recordFailure = (cause: Error) => {
+    failure = cause.message;
     return [] as readonly string[];
   };
   const suffixes = dns.filter((name) => name.startsWith("*.")).map((name) => name.slice(1));
   const names = dns.filter((name) => !name.startsWith("*."));
-  for (const found of await resolver.reverse(address).catch(recordFailure(address))) {
+  for (const found of await resolver.reverse(address).catch(recordFailure)) {
     const name = found.replace(/\.$/, "");
     if (names.includes(name) || suffixes.some((suffix) => name.endsWith(suffix))) return true;
   }
   for (const name of names) {
-    if ((await resolver.lookup(name).catch(recordFailure(name))).includes(address)) return true;
+    if ((await resolver.lookup(name).catch(recordFailure)).includes(address)) return true;
   }
   return failure ?? false;
 }

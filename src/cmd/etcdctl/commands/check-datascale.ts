@@ -1,7 +1,9 @@
 /** `check datascale`: measures a server's memory usage for a given number of keys. */
+
 import type { ConnectionOptions } from "node:tls";
 import { put } from "../../../client/methods/kv.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
+import { socketLookup } from "../../../lib/runtime/lookup-host.ts";
 import type { CtlCall } from "../call.ts";
 import { QuietExit } from "../exit.ts";
 import {
@@ -101,7 +103,7 @@ async function readMetric(
 async function fetchText(url: string, tls: ConnectionOptions | undefined): Promise<string> {
   const { get } = url.startsWith("https:") ? await import("node:https") : await import("node:http");
   return new Promise((resolve, reject) => {
-    const request = get(url, { ...tls }, (response) => {
+    const request = get(url, { ...tls, ...socketLookup }, (response) => {
       let text = "";
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {

@@ -8,7 +8,7 @@ import type { RequestOp } from "../../../codec/gen/plain.ts";
 import type { PlainInit } from "../../../codec/services.ts";
 import { prefixEnd } from "../../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
-import { limitsFromFlags, tlsFrom, userFrom } from "../connect.ts";
+import { tlsFrom, transportOptions, userFrom } from "../connect.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { bytesOf } from "../words.ts";
 
@@ -48,7 +48,7 @@ async function destinationOptions(call: CtlCall, endpoint: string): Promise<Clie
     ...tls,
     user: await userFrom(call, flags.string("dest-user"), password, "Destination Password: "),
     connectTimeoutMs: flags.durationMs("dial-timeout") || undefined,
-    ...limitsFromFlags(call),
+    ...transportOptions(call),
   };
 }
 

@@ -4,6 +4,7 @@ import { registerTransportMetrics } from "../../../api/grpc/transport-metrics.ts
 import type { Profiles } from "../../../api/http/debug/pprof.ts";
 import { Channel } from "../../../client/channel.ts";
 import { Client } from "../../../client/client.ts";
+import { proxySelector } from "../../../client/http2/select-proxy.ts";
 import { stackOf } from "../../../lib/caught.ts";
 import { type Logger, silentLogger } from "../../../lib/logger.ts";
 import { Metrics } from "../../../lib/metrics.ts";
@@ -157,6 +158,7 @@ function channelOptions(flags: FlagValues, tls: ConnectionOptions | undefined) {
   const receive = Number(flags.int("max-recv-bytes"));
   return {
     tls,
+    proxyFor: proxySelector(process.env),
     loadTls: tls && (() => dialTls(flags, silentLogger).catch(() => tls)),
     keepAlive: {
       timeMs: pingMs > 0 ? Math.max(pingMsMin, pingMs) : 0,

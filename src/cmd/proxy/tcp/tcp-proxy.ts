@@ -1,9 +1,8 @@
 /** Forwards TCP connections unchanged to a reachable server. */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
-import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { lookupForSocket } from "../../../lib/runtime/lookup-host.ts";
+import { dialHost, withDialLimits } from "../../../lib/runtime/dial-host.ts";
 import { openFilesMax } from "../../../lib/runtime/process-stats.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
 import type { Remote, Remotes } from "./remotes.ts";
@@ -151,22 +150,7 @@ function pipe(from: Socket, to: Socket): void {
   });
 }
 
-function dial({ host, port, address }: Remote): Promise<Socket> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ host, port, lookup: lookupForSocket, allowHalfOpen: true, noDelay: true });
-    const timer = new IoAwareTimer(connectTimeoutMs, () =>
-      fail(new Error(`timed out connecting to ${address}`)),
-    );
-    const fail = (error: Error) => {
-      timer.cancel();
-      socket.destroy();
-      reject(error);
-    };
-    socket.once("error", fail);
-    socket.once("connect", () => {
-      timer.cancel();
-      socket.off("error", fail);
-      resolve(socket);
-    });
-  });
+function dial({ host, port }: Remote): Promise<Socket> {
+  const open = (address: string) => connect({ host: address, port, allowHalfOpen: true, noDelay: true });
+  return withDialLimits({ timeoutMs: connectTimeoutMs }, (signal) => dialHost(host, { open, signal }));
 }

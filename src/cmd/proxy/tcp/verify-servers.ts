@@ -2,11 +2,9 @@
  * The gateway's `--trusted-ca-file`: keeps the discovered servers whose certificates verify. The gateway does not
  * terminate TLS, so this is a check at startup only, and clients must still verify the server.
  */
-import { once } from "node:events";
 import { isIP } from "node:net";
-import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { lookupForSocket } from "../../../lib/runtime/lookup-host.ts";
+import { dialHost, withDialLimits } from "../../../lib/runtime/dial-host.ts";
 import { connectVerified, verified } from "../../../transport/tls/connect-verified.ts";
 import { readCaBundle } from "../../../transport/tls/load-material.ts";
 import type { Endpoint } from "./remotes.ts";
@@ -32,21 +30,12 @@ export async function verifiedServers(
   const ca = await readCaBundle(caFile);
   const handshake = async ({ host, port }: Endpoint, name: string): Promise<void> => {
     const servername = name.replace(/\.$/, "");
-    const socket = connectVerified({
-      host,
-      port,
-      lookup: lookupForSocket,
-      servername,
-      ca,
-      allowPartialTrustChain: true,
-    });
-    const timer = new IoAwareTimer(timeoutMs, () => socket.destroy(new Error("TLS handshake timed out")));
-    try {
-      await once(socket, verified);
-    } finally {
-      timer.cancel();
-      socket.on("error", () => {}).destroy();
-    }
+    const open = (address: string) =>
+      connectVerified({ host: address, port, servername, ca, allowPartialTrustChain: true });
+    const socket = await withDialLimits({ timeoutMs }, (signal) =>
+      dialHost(host, { open, readyEvent: verified, signal }),
+    );
+    socket.destroy();
   };
   const check = async (server: Endpoint): Promise<Endpoint[]> => {
     try {

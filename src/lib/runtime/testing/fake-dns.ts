@@ -1,5 +1,6 @@
 /** A fake DNS server that serves only SRV records. */
 import { createSocket } from "node:dgram";
+import { StubResolver } from "../stub-resolver.ts";
 
 /** Records by name. A record's priority is its index. */
 export type SrvRecords = Readonly<Record<string, readonly (readonly [target: string, port: number])[]>>;
@@ -7,6 +8,8 @@ export type SrvRecords = Readonly<Record<string, readonly (readonly [target: str
 export interface FakeDns {
   /** As `host:port`. */
   readonly server: string;
+  /** Uses only this server, and none of the system's files. */
+  readonly resolver: StubResolver;
   close(): void;
 }
 
@@ -14,7 +17,9 @@ export async function startFakeDns(records: SrvRecords): Promise<FakeDns> {
   const dns = createSocket("udp4");
   dns.on("message", (query, from) => dns.send(responseTo(records, query), from.port, from.address));
   await new Promise<void>((resolve) => dns.bind(0, "127.0.0.1", resolve));
-  return { server: `127.0.0.1:${dns.address().port}`, close: () => dns.close() };
+  const { port } = dns.address();
+  const resolver = new StubResolver({ read: async () => "", servers: [{ address: "127.0.0.1", port }] });
+  return { server: `127.0.0.1:${port}`, resolver, close: () => dns.close() };
 }
 
 const labels = (name: string): Buffer =>

@@ -2,6 +2,7 @@
 
 import { userInfo } from "node:os";
 import { formatPostgresHost, type PostgresHost, type PostgresUrl } from "../../../config/shared-log-url.ts";
+import { abortable } from "../../../lib/aborted.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/lookup-host.ts";
@@ -285,14 +286,4 @@ function systemUser(): string {
   } catch {
     throw permanent("the process has no user name; add USER@ to --shared-log");
   }
-}
-
-/** Settles like `promise`, or rejects with the signal's reason as soon as it is aborted. */
-function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = () => reject(signal.reason);
-    if (signal.aborted) onAbort();
-    signal.addEventListener("abort", onAbort);
-    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
-  });
 }

@@ -2,6 +2,7 @@
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { ConnectionOptions } from "node:tls";
+import { socketLookup } from "../../../../lib/runtime/lookup-host.ts";
 
 const timeoutMs = 10_000;
 const bytesMax = 64 * 1024 * 1024;
@@ -29,8 +30,8 @@ export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | un
     };
     const call =
       url.protocol === "https:"
-        ? requestHttps(url, { ...tls, timeout: timeoutMs }, onResponse)
-        : requestHttp(url, { timeout: timeoutMs }, onResponse);
+        ? requestHttps(url, { ...tls, ...socketLookup, timeout: timeoutMs }, onResponse)
+        : requestHttp(url, { ...socketLookup, timeout: timeoutMs }, onResponse);
     call.on("timeout", () => call.destroy(new Error("upstream metrics request timed out")));
     call.on("error", reject);
     call.end();

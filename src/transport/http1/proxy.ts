@@ -1,6 +1,5 @@
-/** Selects the HTTP proxy for a request from `http_proxy`, `https_proxy` and `no_proxy`, by the AWS CLI's rules. */
+/** Selects an HTTP proxy from `http_proxy`, `https_proxy` and `no_proxy`: for S3 by the AWS CLI's rules, and for gRPC by Go's. */
 import { BlockList, isIP } from "node:net";
-import { unescape as percentDecode } from "node:querystring";
 
 export interface HttpProxy {
   readonly protocol: string;
@@ -39,13 +38,47 @@ export function proxyFor(
   const host = withoutBrackets(hostname).toLowerCase();
   if (value === "" || exclusions.some((exclusion) => matches(exclusion, host, port))) return undefined;
 
+  const proxy = parseProxyUrl(value);
+  if (proxy !== undefined) return proxy;
+
+  throw new Error(
+    `${variable.toUpperCase()} is invalid: expected http(s)://[user:password@]host[:port] with a percent-encoded password`,
+  );
+}
+
+/**
+ * Returns the proxy for a gRPC server, or undefined for a direct connection. As in grpc-go, `HTTPS_PROXY` also applies without TLS,
+ * upper-case variables take precedence, an invalid value is ignored, and loopback is always direct.
+ */
+export function grpcProxyFor(env: Environment, hostname: string, port: number): HttpProxy | undefined {
+  const read = (name: string): string => (env[name] || env[name.toLowerCase()] || "").trim();
+  const value = read("HTTPS_PROXY");
+  const host = hostname.toLowerCase();
+  if (value === "" || isLoopback(host)) return undefined;
+
+  const exclusions = read("NO_PROXY")
+    .toLowerCase()
+    .split(/[\s,]+/);
+  // With a leading dot, an exclusion covers only the subdomains.
+  const isOwnDomain = (exclusion: string) => /^\*?\.([^:]*)/.exec(exclusion)?.[1] === host;
+  const isExcluded = exclusions.some(
+    (exclusion) => matches(exclusion, host, port) && !isOwnDomain(exclusion),
+  );
+  return isExcluded ? undefined : parseProxyUrl(value);
+}
+
+const isLoopback = (host: string): boolean =>
+  host === "localhost" || isInSubnet(host, "127.0.0.0", 8) || isInSubnet(host, "::1", 128);
+
+/** Returns undefined unless `value` is an HTTP or HTTPS URL. The scheme may be omitted. */
+function parseProxyUrl(value: string): HttpProxy | undefined {
   const url = URL.parse(value.includes("://") ? value : `http://${value}`);
+  if (url === null || !/^https?:$/.test(url.protocol)) return undefined;
+
   // An unescaped "/", "?" or "#" in the password would turn the user name and password into the host and port.
-  if (url === null || !/^https?:$/.test(url.protocol) || /@/.test(url.pathname + url.search + url.hash)) {
-    throw new Error(
-      `${variable.toUpperCase()} is invalid: expected http(s)://[user:password@]host[:port] with a percent-encoded password`,
-    );
-  }
+  if (/@/.test(url.pathname + url.search + url.hash)) return undefined;
+
+  const { unescape: percentDecode } = process.getBuiltinModule("node:querystring");
   const password = percentDecode(url.password);
   const basic = Buffer.from(`${percentDecode(url.username)}:${password}`).toString("base64");
   return {
