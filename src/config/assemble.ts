@@ -22,6 +22,7 @@ import {
 import { gateEntries } from "./feature-gates.ts";
 import { decidesBootstrap, ignoredNotice } from "./ignored-settings.ts";
 import type { Option } from "./option.ts";
+import { variableOf } from "./option.ts";
 
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
@@ -30,6 +31,7 @@ export interface AssembleOptions {
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
   readonly locations?: SettingLocations;
+  readonly bitnamiVariables?: readonly string[];
   /** Returns the host's default address, if it has one. Called only when needed. */
   readonly defaultHost?: () => string | undefined;
   /** Called with the logging settings once they are validated, before the other settings are checked. */
@@ -57,6 +59,7 @@ export function assembleConfig(input: AssembleOptions): Config {
     );
   const advertised = withDefaultHost(settings, input);
   const resolved = applyFinalDefaults(advertised, notices);
+  const used = [...explicit].map(variableOf);
   return Object.freeze({
     ...resolved,
     autoCompaction: Object.freeze(autoCompactionOf(resolved)),
@@ -66,6 +69,7 @@ export function assembleConfig(input: AssembleOptions): Config {
     configFile: input.configFile,
     locations: Object.freeze(input.locations ?? {}),
     ignoredSettings: Object.freeze(ignoredSettingsOf(notices, settings)),
+    bitnamiVariables: Object.freeze((input.bitnamiVariables ?? []).filter((name) => !used.includes(name))),
   });
 }
 

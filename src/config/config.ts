@@ -65,6 +65,8 @@ interface Derived {
   readonly locations: SettingLocations;
   /** The flags, variables and keys that are unknown, removed or unusable. */
   readonly ignoredSettings: readonly IgnoredSetting[];
+  /** The names of the variables of Bitnami's image that are set, and give no setting its value. See bitnami.ts. */
+  readonly bitnamiVariables: readonly string[];
 }
 
 export interface UnusedSetting {

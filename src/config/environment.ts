@@ -145,13 +145,12 @@ const flagNames = (): string[] =>
     ...ignoredFlags,
   ].sort();
 
-/**
- * Warnings for variables of third-party etcd images. Ignoring these silently would leave the server
- * unprotected.
- */
+/** The variables with which Bitnami's image requests a step of its entry point. */
 const foreignAdvice: Readonly<Record<string, string>> = {
   ETCD_ROOT_PASSWORD:
-    "no password is set, so anyone who can reach the port has full access: use `etcdctl user add root` and `etcdctl auth enable`",
+    "no password is set from it: use ETCD_ENABLE_AUTHORIZATION and ETCD_ROOT_PASSWORD_FILE, or `etcdctl user add root` and `etcdctl auth enable`",
+  ETCD_INIT_SNAPSHOT_FILENAME:
+    "no snapshot is restored: run `etcdutl snapshot restore` before the first start",
 };
 
 function unknownVariables(env: Environment): Notice[] {

@@ -6,6 +6,7 @@
 
 import { errnoMessage } from "../lib/errno-message.ts";
 import { type AssembleOptions, assembleConfig } from "./assemble.ts";
+import { bitnamiVariables } from "./bitnami.ts";
 import { UnsetAdvertiseClientUrls } from "./check.ts";
 import { adviceOn, type CommandLine, put, readCommandLine } from "./command-line.ts";
 import {
@@ -108,7 +109,12 @@ async function fromSources(
   onLogging: (logging: LoggingSettings) => void,
 ): Promise<Config> {
   const { env, defaultHost } = sources;
-  const shared = { notices, onLogging, ...(defaultHost && { defaultHost }) };
+  const shared = {
+    notices,
+    onLogging,
+    bitnamiVariables: bitnamiVariables.filter((name) => env[name]),
+    ...(defaultHost && { defaultHost }),
+  };
   const configFile = line.configFile === "" ? (env[configFileVariable] ?? "") : line.configFile;
   if (configFile !== "") {
     // Imported lazily: most members run without a file, and the YAML parser is slow to load.
@@ -159,7 +165,8 @@ function assembleLeniently(input: AssembleOptions, sources: ValueSources): Confi
     if (source === undefined || !input.values.has(field)) throw cause;
 
     const hasBackup = Boolean(input.values.get("backupTo"));
-    if (!mayIgnoreValue(field, String(input.values.get(field)), hasBackup)) throw cause;
+    const mayIgnore = mayIgnoreValue(field, String(input.values.get(field)), hasBackup);
+    if (!mayIgnore && !bitnamiVariables.includes(source)) throw cause;
 
     notices.splice(earlierNoticeCount);
     notices.push(ignoredNotice(invalidValueMessage(source, cause.message)));

@@ -12,6 +12,7 @@ import { alarmChange } from "../state/requests/alarm/alarm.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
 import { EvictionMonitor, type EvictionOptions } from "./eviction.ts";
 import { advertisedNameErrors, type ServerTls } from "./tls.ts";
+import { watchBitnami } from "./watch-bitnami.ts";
 import { type Watched, watchProblems } from "./watch-problems.ts";
 
 export interface BackgroundOptions extends Watched {
@@ -25,6 +26,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
   const { config, logger, server, tls, metrics, trust } = options;
   const started = [
     watchProblems(logger.problems!, options),
+    watchBitnami({ config, logger, clock: systemClock, isAuthEnabled: () => server.auth.state.enabled }),
     startAutoCompaction(config.autoCompaction, {
       clock: systemClock,
       logger: logger.at("mvcc"),

@@ -34,6 +34,7 @@ const problemKinds = {
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),
   restore: warning("run `etclite utl backups --verify`; see docs/operations/backup.md"),
+  configuration: warning("see docs/operations/migrating-from-etcd.md"),
   "audit-log": warning("free space on the disk of the audit log, or use a faster one"),
   memory: warning(
     "raise --memory-limit or the limit of open files, or reduce the load; see docs/operations/memory.md",
