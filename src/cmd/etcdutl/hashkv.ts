@@ -2,6 +2,7 @@
  * `etcdutl hashkv`: computes the history hash that members compare, for a database file or an etclite data
  * directory.
  */
+
 import { stat } from "node:fs/promises";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { finish } from "../../lib/steps.ts";
@@ -11,6 +12,7 @@ import { MvccStore } from "../../state/mvcc/store.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";
+import { rejectNonSnapshot } from "./hash-trailer.ts";
 
 const heads = ["hash", "hash revision", "compact revision"];
 
@@ -32,6 +34,8 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
   try {
     const revision = Number(flags.int("rev"));
     const isDir = (await stat(path)).isDirectory();
+    if (!isDir) await rejectNonSnapshot(nodeDisk, path);
+
     const hash = isDir
       ? await hashDir(path, revision, flags.durationMs("timeout"))
       : await hashFile(nodeDisk, path, revision);

@@ -1,6 +1,6 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 
-import { databaseIn, etcdWalIn, isEtcdMember } from "../../server/datadir/etcd-guard-file.ts";
+import { databaseIn, isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
 import { exportToEtcd } from "../../server/datadir/export-etcd.ts";
 import { importEtcd } from "../../server/datadir/import-etcd.ts";
 import { checkDiskSpaceForImport } from "../../server/datadir/import-space.ts";
@@ -27,7 +27,7 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
       await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
       await staged.prepareWal();
-      await importEtcd({ member, wal: fromWal || etcdWalIn(member) }, staged, loggerTo(output));
+      await importEtcd({ member, wal: fromWal || walDirIn(member) }, staged, loggerTo(output));
     });
     return ExitCode.success;
   } catch (error) {

@@ -10,6 +10,7 @@ import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared/snapshots.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
+import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";
 import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
@@ -18,7 +19,7 @@ import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { goFileError } from "./exit-codes.ts";
-import { rejectEncrypted, verifyHash } from "./hash-trailer.ts";
+import { rejectNonSnapshot, verifyHash } from "./hash-trailer.ts";
 
 interface SnapshotSource {
   readonly snapshotPath: string;
@@ -35,7 +36,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   await rejectNonEmpty(dataDir);
   const paths = {
     path: snapshotPath,
-    "wal-dir": options.walDir ?? join(memberDirOf(dataDir), names.wal),
+    "wal-dir": options.walDir ?? walDirIn(memberDirOf(dataDir)),
     "data-dir": dataDir,
     "store-dir": join(memberDirOf(dataDir), names.database),
   };
@@ -100,7 +101,7 @@ async function rejectNonEmpty(dataDir: string): Promise<void> {
 
 async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
   try {
-    await rejectEncrypted(nodeDisk, snapshotPath);
+    await rejectNonSnapshot(nodeDisk, snapshotPath);
     const checksums = skipHashCheck ? undefined : await verifyHash(nodeDisk, snapshotPath);
     return await DatabaseFile.open(nodeDisk, snapshotPath, checksums);
   } catch (error) {

@@ -5,7 +5,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { textTable } from "../../lib/text-table.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
-import { rejectEncrypted } from "./hash-trailer.ts";
+import { rejectNonSnapshot } from "./hash-trailer.ts";
 import { readStatus, type SnapshotStatus } from "./read-status.ts";
 
 const heads = ["hash", "revision", "total keys", "total size", "version"];
@@ -32,7 +32,7 @@ export async function snapshotStatus({ flags, args, output }: CommandCall): Prom
   }
   const format = flags.string("write-out");
   try {
-    await rejectEncrypted(nodeDisk, path);
+    await rejectNonSnapshot(nodeDisk, path);
     if (format !== "protobuf" && !Object.hasOwn(printers, format)) {
       return failWith(output, ExitCode.badFeature, "unsupported output format");
     }

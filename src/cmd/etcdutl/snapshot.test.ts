@@ -141,7 +141,7 @@ describe("etcdutl snapshot restore", () => {
     const test = await startTestServer({
       backend,
       hasWal: true,
-      openWal: (metadata, from) => openWal({ dir: join(dir, "member", "log"), metadata, sync: false }, from),
+      openWal: (metadata, from) => openWal({ dir: join(dir, "member", "wal"), metadata, sync: false }, from),
     });
     const { server } = test;
     assert.equal(server.store.revision, 6);
@@ -193,7 +193,7 @@ describe("etcdutl snapshot restore", () => {
     assert.equal(backend.position.appliedTerm, 1);
     assert.equal(backend.meta("cluster", undefined, 10).length, 1);
     await backend.close();
-    const log = { dir: join(dir, "member", "log"), metadata: new Uint8Array(0), sync: false };
+    const log = { dir: join(dir, "member", "wal"), metadata: new Uint8Array(0), sync: false };
     const { wal, contents } = await openWal(log, 3 as RaftIndex);
     assert.equal(contents.lastIndex, 3);
     assert.equal(contents.hardState?.commit, 3);
@@ -232,8 +232,25 @@ describe("etcdutl snapshot restore", () => {
       "lock",
       "snap",
       "store",
+      "wal",
     ]);
     assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
+  });
+
+  it("explains that a copy of etclite's member/snap/db has no data", async () => {
+    const dir = newDir();
+    await utl("snapshot", "restore", await validSnapshot(), "--data-dir", dir);
+    const copy = join(dir, "member", "snap", "db");
+    for (const args of [
+      ["snapshot", "restore", copy, "--data-dir", newDir()],
+      ["snapshot", "restore", copy, "--data-dir", newDir(), "--skip-hash-check"],
+      ["snapshot", "status", copy],
+      ["hashkv", copy],
+    ]) {
+      const { status, err } = await utl(...args);
+      assert.notEqual(status, 0);
+      assert.match(err, /a copy of it is not a backup.*etcdctl snapshot save/);
+    }
   });
 
   it("applies --bump-revision", async () => {

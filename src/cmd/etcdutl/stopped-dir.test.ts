@@ -76,7 +76,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
     appliedTerm: appliedTerm as Term,
   });
   await backend.close();
-  await createWal(join(member, "log"), {
+  await createWal(join(member, "wal"), {
     metadata: Uint8Array.of(8, 0x2a, 16, 7),
     snapshot: { index: 5 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
     entries: [entryAt(6), entryAt(7)],
@@ -86,7 +86,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
 }
 
 const logFile = (dir: string): string => {
-  const log = join(dir, "member", "log");
+  const log = join(dir, "member", "wal");
   return join(log, readdirSync(log).find((name) => name.endsWith(".log") || name.endsWith(".wal"))!);
 };
 
@@ -182,7 +182,7 @@ describe("utl check", () => {
 
   it("detects a backend that is behind the WAL's snapshot record", async () => {
     const dir = await stopped();
-    await createWal(join(dir, "member", "log"), {
+    await createWal(join(dir, "member", "wal"), {
       metadata: Uint8Array.of(8, 0x2a, 16, 7),
       snapshot: { index: 7 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
       entries: [],
@@ -192,7 +192,7 @@ describe("utl check", () => {
     assert.equal(status, 1);
     assert.match(
       out,
-      /^problem: \S+store\.db: ends with entry 5, but \S+log records that it was synced up to entry 7$/m,
+      /^problem: \S+store\.db: ends with entry 5, but \S+wal records that it was synced up to entry 7$/m,
     );
   });
 
@@ -311,7 +311,7 @@ describe("utl run as root on another user's directory", () => {
     await mustRun("import", "--from-etcd", etcd, "--data-dir", imported);
     appendFileSync(logFile(imported), "torn");
     await mustRun("export", "--to-etcd", exported, "--data-dir", imported);
-    const log = readdirSync(join(imported, "member", "log"));
+    const log = readdirSync(join(imported, "member", "wal"));
     assert.ok(
       log.some((name) => name.endsWith(".broken")),
       `${log}`,

@@ -69,13 +69,13 @@ describe("an etcd data directory", () => {
     const dir = await etcdDir("plain");
     const before = filesIn(dir);
     await adoptEtcdDataDir(dir, undefined, logger);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["log", "snap", "store", "wal"]);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
     await assertConverted(dir);
     await adoptEtcdDataDir(dir, undefined, logger); // a second call changes nothing
     await assertConverted(dir);
     // Follow the rollback instructions in the guard file.
-    for (const name of ["store", "log"]) rmSync(join(dir, "member", name), { recursive: true });
+    for (const name of ["store", "wal/etclite"]) rmSync(join(dir, "member", name), { recursive: true });
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     assert.deepEqual(filesIn(dir), before);
   });
@@ -144,18 +144,18 @@ describe("an etcd data directory", () => {
   it("has leftovers removed durably before the import marker", { timeout }, async () => {
     const dir = await etcdDir("left");
     const member = join(dir, "member");
-    for (const name of ["store", "log"]) mkdirSync(join(member, name));
+    for (const name of ["store", "wal/etclite"]) mkdirSync(join(member, name));
     writeFileSync(`${databaseOf(dir)}.importing`, "");
     const { remove, syncDir } = nodeDisk;
     /** The directory entries that would survive a power failure. */
-    let onDisk = readdirSync(member);
+    const onDisk = new Map([member, join(member, "wal")].map((path) => [path, readdirSync(path)]));
     let found: string[] | undefined;
     nodeDisk.syncDir = async (path) => {
       await syncDir(path);
-      if (path === member) onDisk = readdirSync(member);
+      if (onDisk.has(path)) onDisk.set(path, readdirSync(path));
     };
     nodeDisk.remove = async (path) => {
-      if (path.endsWith(".importing")) found ??= onDisk;
+      if (path.endsWith(".importing")) found ??= [...onDisk.values()].flat();
       await remove(path);
     };
     try {
@@ -163,7 +163,7 @@ describe("an etcd data directory", () => {
     } finally {
       Object.assign(nodeDisk, { remove, syncDir });
     }
-    assert.deepEqual(found?.sort(), ["snap", "wal"]);
+    assert.deepEqual(found?.filter((name) => !name.endsWith(".wal")).sort(), ["snap", "wal"]);
     await assertConverted(dir);
   });
 

@@ -19,11 +19,11 @@ import { exists } from "../../lib/runtime/exists.ts";
 import { isFileLocked } from "../../lib/runtime/file-lock.ts";
 import {
   databaseIn,
-  etcdWalIn,
   importMarker,
   isBeingAdopted,
   isEtcdMember,
   tempGuardPath,
+  walDirIn,
   writeTempGuardFile,
 } from "./etcd-guard-file.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
@@ -51,10 +51,10 @@ export async function adoptEtcdDataDir(
   const member = memberDirOf(dataDir);
   const { stores, log } = await resolveDataPaths(dataDir, walDir);
   const takeover: Takeover = {
-    from: { member, wal: walDir ?? etcdWalIn(member) },
+    from: { member, wal: walDir ?? walDirIn(member) },
     stores,
     // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
-    log: walDir === undefined ? log : etcliteSubdir(walDir),
+    log: etcliteSubdir(walDir ?? walDirIn(member)),
   };
 
   if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
@@ -62,7 +62,7 @@ export async function adoptEtcdDataDir(
 
   const hasEtcliteData = (await exists(join(stores, names.database))) || (await exists(takeover.log));
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
-  const from = hasEtcliteData && log === walDir ? { member, wal: etcdWalIn(member) } : takeover.from;
+  const from = hasEtcliteData && log === walDir ? { member, wal: walDirIn(member) } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
     logger.info("moved aside the database of an incomplete etcd bootstrap", { path });

@@ -18,7 +18,7 @@ const takenBytes = (path: string) =>
 describe("a data disk", () => {
   it("allocates a reserve that can be released partly or completely", async () => {
     // The WAL directory does not exist before the first start.
-    const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "log") });
+    const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "wal") });
     assert.equal(disks.length, 1);
     const disk = disks[0]!;
     const space = await disk.space();

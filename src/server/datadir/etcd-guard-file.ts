@@ -2,8 +2,7 @@
  * The guard at `member/snap/db`, where etcd expects its database. etcd fails to start on it and leaves it unchanged. Without it, etcd
  * would treat the directory as new and silently serve an empty store.
  *
- * The guard is a directory with a notice, so that a backup job that copies etcd's database fails. During a conversion or an export it
- * is a file, because only a file can replace the database, or be replaced by it, atomically.
+ * It is a regular file, because entry points test for that file, and remove a member that lacks it from the cluster.
  */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,11 +10,14 @@ import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 
-const guardText = new TextEncoder().encode(`This is an etclite data directory. etcd cannot use it.
+/** The first line of the guard file, by which a copy of it is recognized. */
+export const guardTitle = "This is an etclite data directory. etcd cannot use it.";
+
+const guardText = new TextEncoder().encode(`${guardTitle}
 
 member/snap/db is not a database. It occupies that path, so that etcd fails to start here instead of serving an empty store.
-etclite keeps its data in "store" and "log". A failed etcd start does not affect that data.
-To back it up, run "etcdctl snapshot save".
+etclite keeps its data in "store" and "wal". A failed etcd start does not affect that data.
+A copy of this file is not a backup. To make one, run "etcdctl snapshot save".
 
 To migrate the current data to etcd, stop etclite and export it:
 
@@ -26,8 +28,8 @@ before 3.7, first read "Back to etcd (rollback)" in etclite's docs/operations/mi
 
 If this directory was migrated from etcd, the original database is member/snap/db.etcd, and etcd's WAL is unchanged.
 They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose
-entries that it has acknowledged. To revert a single-member cluster, move "store", "log" and "db" elsewhere (with --wal-dir, the
-WAL is the subdirectory "etclite" there), rename db.etcd to db, and start etcd as before.
+entries that it has acknowledged. To revert a single-member cluster, move "store", "db" and the subdirectory "etclite" of the
+WAL directory elsewhere, rename db.etcd to db, and start etcd as before.
 `);
 
 /** Larger than any guard file and smaller than any database, which has at least four pages. */
@@ -35,7 +37,7 @@ const guardBytesMax = 8192;
 
 /** Return etcd's directories in a `member` directory. */
 export const snapDirIn = (member: string): string => join(member, "snap");
-export const etcdWalIn = (member: string): string => join(member, "wal");
+export const walDirIn = (member: string): string => join(member, "wal");
 
 /** Returns the path of etcd's database, which is also the path of the guard. */
 export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
@@ -73,7 +75,8 @@ async function isGuardFile(path: string, isExpected: boolean): Promise<boolean> 
   return isExpected || !startsLikeDatabase;
 }
 
-async function readHead(path: string, length: number): Promise<Uint8Array> {
+/** Returns the first `length` bytes of a file, or fewer if it is shorter. */
+export async function readHead(path: string, length: number): Promise<Uint8Array> {
   const file = await nodeDisk.open(path, "read");
   try {
     const bytes = new Uint8Array(length);
@@ -83,35 +86,23 @@ async function readHead(path: string, length: number): Promise<Uint8Array> {
   }
 }
 
-/** Durably creates the guard directory, unless it exists, in a `member` directory that has no etcd database. It replaces a guard file. */
-export async function createEtcdGuard(member: string): Promise<void> {
-  const path = databaseIn(member);
-  const isOccupied = await exists(path);
-  if (isOccupied && (await isDirectory(path))) return;
-
-  // The steps that need disk space come first, so that a full disk leaves the guard file in place.
-  const staged = `${path}.guard`;
-  await nodeDisk.makeDir(staged);
-  await writeFile(nodeDisk, join(staged, "README"), [guardText]);
-
-  if (isOccupied) await nodeDisk.remove(path);
-  await nodeDisk.rename(staged, path);
-  await nodeDisk.syncDir(snapDirIn(member));
-}
-
 /**
  * Durably writes a guard file into a `member` directory that has no etcd database. Does nothing if an
  * intact one exists.
  */
-export async function writeEtcdGuardFile(member: string, text: Uint8Array): Promise<void> {
+export async function writeEtcdGuardFile(member: string, text: Uint8Array = guardText): Promise<void> {
   const path = databaseIn(member);
-  if (await exists(path)) {
+  const isOccupied = await exists(path);
+  // No rename can replace a directory.
+  const isBlocked = isOccupied && (await isDirectory(path));
+  if (isOccupied && !isBlocked) {
     const content = await readHead(path, guardBytesMax);
     if (Buffer.compare(content, text) === 0) return;
   }
 
   await nodeDisk.makeDir(snapDirIn(member));
   const tempPath = await writeTempGuardFile(path, text);
+  if (isBlocked) await nodeDisk.rename(path, `${path}.old`);
   await nodeDisk.rename(tempPath, path);
   await nodeDisk.syncDir(snapDirIn(member));
 }

@@ -29,7 +29,7 @@ async function exportOf(name: string, voters: readonly bigint[], unapplied?: Ent
   const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
   const hardState = unapplied && { term: unapplied.term, vote: noMember, commit: unapplied.index };
   const contents = { metadata: etcdMetadata, snapshot, entries: unapplied ? [unapplied] : [], hardState };
-  await createWal(join(dataDir, "member", "log"), contents);
+  await createWal(join(dataDir, "member", "wal"), contents);
   await exportToEtcd({ dataDir, walDir: undefined, to: join(dir, name) }, silentLogger);
 }
 

@@ -29,7 +29,7 @@ import { writeSnapshotFile } from "../../storage/etcd-wal/snapshot-file.ts";
 import { writeEtcdLog } from "../../storage/etcd-wal/write-log.ts";
 import { openWal } from "../../storage/wal/open.ts";
 import type { WalContents } from "../../storage/wal/wal.ts";
-import { databaseIn, etcdWalIn, isEtcdMember, snapDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { databaseIn, isEtcdMember, snapDirIn, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { memberDirOf, names, stagingDirOf } from "./layout.ts";
 import { lockStopped, requireOwnWal } from "./open-stopped.ts";
 import { clearStagingDir, lockStagingDir } from "./staging.ts";
@@ -87,7 +87,7 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
     try {
       await writeEtcdGuardFile(member, incompleteNotice);
       await clearStagingDir(staging);
-      await rm(etcdWalIn(member), { recursive: true, force: true });
+      await rm(walDirIn(member), { recursive: true, force: true });
       const { revision, appliedIndex } = await convert(source.store, source.found.log, staging, logger);
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
@@ -136,7 +136,7 @@ async function convert(
     await writeSnapshotFile(nodeDisk, snap, { metadata: record, data });
     const hardState = contents.hardState;
     if (!hardState) throw new Error(`the WAL in ${log} has no hard state`);
-    await writeEtcdLog(nodeDisk, etcdWalIn(staging), {
+    await writeEtcdLog(nodeDisk, walDirIn(staging), {
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
       snapshot: record,
@@ -156,8 +156,8 @@ async function publish(staging: string, to: string): Promise<void> {
   for (const name of await nodeDisk.list(snapDirIn(staging))) {
     if (name !== "db") await nodeDisk.rename(join(snapDirIn(staging), name), join(snap, name));
   }
-  await nodeDisk.rename(etcdWalIn(staging), etcdWalIn(member));
-  for (const path of [to, member, snap, etcdWalIn(member)]) await chmod(path, dirMode);
+  await nodeDisk.rename(walDirIn(staging), walDirIn(member));
+  for (const path of [to, member, snap, walDirIn(member)]) await chmod(path, dirMode);
   for (const path of [databaseIn(staging), member]) chownTreeToDirOwner(to, path);
   for (const path of [snap, member]) await nodeDisk.syncDir(path);
   await nodeDisk.rename(databaseIn(staging), databaseIn(member));

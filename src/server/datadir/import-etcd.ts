@@ -33,6 +33,7 @@ import { latestSnapshot } from "../../storage/etcd-wal/snapshot-file.ts";
 import { createBackendFromFile } from "./create-backend.ts";
 import { createWal } from "./create-wal.ts";
 import { databaseIn, snapDirIn } from "./etcd-guard-file.ts";
+import { hasEtcdWal } from "./layout.ts";
 import { concernsMembers, replayMembers } from "./replay-members.ts";
 
 export interface EtcdPaths {
@@ -52,7 +53,7 @@ export interface ImportPaths {
  * nothing was applied.
  */
 export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
-  if (await hasLog(wal)) return false;
+  if (await hasEtcdWal(wal)) return false;
   const path = databaseIn(member);
   if (await isFileLocked(path)) return false;
 
@@ -68,11 +69,6 @@ export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
   }
 }
 
-async function hasLog(wal: string): Promise<boolean> {
-  const names = (await exists(wal)) ? await nodeDisk.list(wal) : [];
-  return names.some((name) => name.endsWith(".wal"));
-}
-
 /**
  * Imports etcd's data without modifying it. The result is durable when this resolves.
  * @throws Error if etcd's directory is in use, incomplete or inconsistent.
@@ -82,7 +78,7 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   if (await isFileLocked(databasePath)) {
     throw new Error(`${databasePath} is in use: stop etcd first`);
   }
-  if (!(await hasLog(from.wal))) {
+  if (!(await hasEtcdWal(from.wal))) {
     throw new Error(
       `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
     );
@@ -117,6 +113,9 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
       "applied-index": imported.index,
       "entries-after-it": entries.length,
     });
+    logger.warn(
+      "member/snap/db is no longer the database, and a copy of it is not a backup: use `etcdctl snapshot save`",
+    );
   } finally {
     await file.close();
   }

@@ -7,11 +7,12 @@ import { readState } from "../../lib/runtime/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
 import { parseSegmentName } from "../../storage/wal/segment-name.ts";
-import { databaseIn, etcdWalIn, isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+import { databaseIn, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
 import {
   type DataPaths,
   databaseNames,
   type EntryKind,
+  hasEtcdWal,
   incompleteMarker,
   kindOf,
   type MemberDirs,
@@ -133,9 +134,7 @@ async function findEtcd(member: string, hasOwnData: boolean): Promise<Inventory[
   if (await isBeingAdopted(member)) return "converting";
   if (await isEtcdMember(member, hasOwnData)) return "data";
 
-  const walFiles = await list(etcdWalIn(member));
-  const hasWal = walFiles.some((name) => parseSegmentName(name) !== undefined);
-  if (!hasWal) return "none";
+  if (!(await hasEtcdWal(walDirIn(member)))) return "none";
 
   // At this point, a file in place of the database is etclite's guard.
   const hasGuard = await exists(databaseIn(member));

@@ -2,18 +2,19 @@
  * The names in a data directory. No other file spells them, except etcd-guard-file.ts, which has etcd's.
  * DESIGN.md describes each entry.
  *
- * The defaults are `member/store` and `member/log`. If etcd's database (`member/snap`) or WAL (`member/wal`,
- * `--wal-dir`) is on a dedicated disk through a mount point or symlink, etclite uses that disk too, in an
- * `etclite` subdirectory. Existing data stays where it is, even if mount points change later.
+ * The database is in `member/store`. The WAL is where etcd has its own, in `member/wal` or `--wal-dir`, because scripts look for
+ * segments there and move them. If etcd's WAL occupies that directory, or if `member/snap` is a dedicated disk, etclite uses the
+ * subdirectory `etclite` in it. Existing data stays where it is, even if mount points change later.
  */
 
-import { lstat, stat } from "node:fs/promises";
+import { lstat, readdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { exists } from "../../lib/runtime/exists.ts";
+import { hasSegmentMagic, segmentHeaderBytes } from "../../storage/wal/format.ts";
 import { brokenSuffix, parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
-import { etcdWalIn, snapDirIn } from "./etcd-guard-file.ts";
+import { readHead, snapDirIn, walDirIn } from "./etcd-guard-file.ts";
 
 export interface DataPaths {
   /** The parent of the backend directories: `store` and, temporarily, `store.2`. */
@@ -63,7 +64,8 @@ export const names = {
     keyof typeof layout,
     string
   >),
-  wal: "log",
+  /** The WAL directory of builds before the first release. It stays in use where it exists. */
+  earlierWal: "log",
   fixtures: "fixtures",
   rootPassword: "root-password",
 };
@@ -101,8 +103,7 @@ export const dirsOf = ({ dataDir, walDir }: Pick<Config, "dataDir" | "walDir">):
 /** The directories that may be on a disk of their own, starting with those that always have data. */
 export function mountableDirsOf({ dataDir, walDir }: MemberDirs): string[] {
   const member = memberDirOf(dataDir);
-  const walDirs = walDir === undefined ? [join(member, names.wal), etcdWalIn(member)] : [walDir];
-  return [member, ...walDirs, snapDirIn(member)];
+  return [member, walDir ?? walDirIn(member), snapDirIn(member)];
 }
 
 /** Classifies the entry `name` of `dir`, which is one of `parents`. The WAL's directory is derived, apart from its entries. */
@@ -136,31 +137,34 @@ async function resolveStoresDir(member: string): Promise<string> {
     [...databaseNames, names.repaired].map((name) => exists(join(member, name))),
   );
 
-  const etcdDir = snapDirIn(member);
-  const isInEtcdDir = await usesSubdir(etcdDir, found.includes(true));
-  return isInEtcdDir ? etcliteSubdir(etcdDir) : member;
+  const subdir = etcliteSubdir(snapDirIn(member));
+  if (await exists(subdir)) return subdir;
+  if (found.includes(true)) return member;
+  return (await isSeparateDisk(snapDirIn(member))) ? subdir : member;
 }
 
 async function resolveWalDir(member: string, walDir: string | undefined): Promise<string> {
-  if (walDir !== undefined) {
-    const hasSubdir = await exists(etcliteSubdir(walDir));
-    return hasSubdir ? etcliteSubdir(walDir) : walDir;
-  }
+  const dir = walDir ?? walDirIn(member);
+  if (await exists(etcliteSubdir(dir))) return etcliteSubdir(dir);
+  if (walDir !== undefined) return walDir;
 
-  const defaultDir = join(member, names.wal);
-  const etcdDir = etcdWalIn(member);
-  const isInEtcdDir = await usesSubdir(etcdDir, await exists(defaultDir));
-  return isInEtcdDir ? etcliteSubdir(etcdDir) : defaultDir;
+  const earlierDir = join(member, names.earlierWal);
+  if (await exists(earlierDir)) return earlierDir;
+  return (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
 }
 
-/**
- * Returns true if etclite's data is, or will be, inside `etcdDir`. `isElsewhere` means that it already exists
- * at the default path.
- */
-async function usesSubdir(etcdDir: string, isElsewhere: boolean): Promise<boolean> {
-  if (await exists(etcliteSubdir(etcdDir))) return true;
-  if (isElsewhere) return false;
-  return isSeparateDisk(etcdDir);
+/** Whether `dir` has segments, and no sign that etclite wrote them. Both servers give their segments the same names. */
+export async function hasEtcdWal(dir: string): Promise<boolean> {
+  const files = await readdir(dir).catch((): string[] => []);
+  const segments = files.filter((name) => parseSegmentName(name) !== undefined);
+  if (segments.length === 0 || files.includes(names.walId)) return false;
+
+  for (const name of segments) {
+    // A running server may have removed the segment.
+    const head = await readHead(join(dir, name), segmentHeaderBytes).catch(() => new Uint8Array(0));
+    if (hasSegmentMagic(head)) return false;
+  }
+  return true;
 }
 
 /** Returns true if `dir` is a symlink or is on a different device than its parent. */

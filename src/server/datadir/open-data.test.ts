@@ -20,7 +20,7 @@ import { MissingDiskError } from "../../lib/runtime/mounts.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { createMemberDir } from "./new-member.ts";
 import { type DataDir, openData } from "./open-data.ts";
-import { createEtcdDir } from "./testing/etcd-dir.ts";
+import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-data-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -46,21 +46,67 @@ describe("a data directory", () => {
     assert.deepEqual(readdirSync(mountPoint), []);
   });
 
-  /** Opens the directory, and asserts that a job that copies etcd's database then fails. */
+  /** Opens the directory, and asserts that the guard is then a regular file, which entry points test for. */
   async function assertGuardedAfterStart(dir: string): Promise<void> {
     await close(await open(dir));
-    assert.throws(() => readFileSync(guardPath(dir)));
-    assert.match(readFileSync(join(guardPath(dir), "README"), "utf8"), /etclite utl export --to-etcd/);
+    assert.match(readFileSync(guardPath(dir), "utf8"), /etclite utl export --to-etcd/);
   }
 
-  it("gets an etcd guard, which is restored if it is missing or a file", async () => {
+  /** Opens the directory and its WAL, and returns whether that had to be created. */
+  async function openWithWal(dataDir: string, walDir = ""): Promise<boolean> {
+    const data = await openData(configFromObject({ dataDir, walDir }), silentLogger);
+    try {
+      const { wal, contents } = await data.openWal({ metadata: etcdMetadata }, 0 as RaftIndex);
+      await wal.close();
+      return contents.created;
+    } finally {
+      await close(data);
+    }
+  }
+
+  it("has member/wal only once it has a WAL, wherever that is", async () => {
+    for (const walDir of ["", join(root, "late-wal")]) {
+      const dir = join(root, `late-${walDir.length}`);
+      await close(await openData(configFromObject({ dataDir: dir, walDir }), silentLogger));
+      assert.equal(existsSync(join(dir, "member", "wal")), false);
+
+      await openWithWal(dir, walDir);
+      const names = readdirSync(join(dir, "member", "wal"));
+      assert.equal(
+        names.some((name) => name.endsWith(".wal")),
+        walDir === "",
+      );
+    }
+  });
+
+  for (const [what, suffix] of Object.entries({ everything: "", "the segments": ".wal" })) {
+    it(`keeps its WAL after a script has moved ${what} in member/wal to --wal-dir`, async () => {
+      const [dir, walDir] = [join(root, `moved${suffix}`), join(root, `moved-to${suffix}`)];
+      assert.equal(await openWithWal(dir), true);
+
+      mkdirSync(walDir);
+      const from = join(dir, "member", "wal");
+      for (const name of readdirSync(from)) {
+        if (name.endsWith(suffix)) renameSync(join(from, name), join(walDir, name));
+      }
+      assert.equal(await openWithWal(dir, walDir), false);
+    });
+  }
+
+  it("never takes etcd's WAL for its own", async () => {
+    const dir = await createEtcdDir(join(root, "beside"));
+    await openWithWal(dir);
+    rmSync(join(dir, "member", "wal", "etclite"), { recursive: true });
+    await assert.rejects(openWithWal(dir), /wal.etclite/);
+  });
+
+  it("gets an etcd guard, which is restored if it is missing or corrupt", async () => {
     const dir = join(root, "new");
     await assertGuardedAfterStart(dir);
 
     rmSync(join(dir, "member", "snap"), { recursive: true });
     await assertGuardedAfterStart(dir);
 
-    rmSync(guardPath(dir), { recursive: true });
     writeFileSync(guardPath(dir), "a corrupt guard file");
     await assertGuardedAfterStart(dir);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
@@ -70,7 +116,7 @@ describe("a data directory", () => {
     const dir = await createEtcdDir(join(root, "guarded"));
     await assertGuardedAfterStart(dir);
 
-    renameSync(guardPath(dir), `${guardPath(dir)}.guard`);
+    renameSync(guardPath(dir), `${guardPath(dir)}.notice`);
     await assertGuardedAfterStart(dir);
   });
 
@@ -115,20 +161,13 @@ describe("a data directory", () => {
     await close(data);
   });
 
-  it("puts the WAL behind a member/wal symlink unless a WAL already exists", async () => {
+  it("puts the WAL behind a member/wal symlink", async () => {
     const [dir, disk] = [join(root, "linked"), join(root, "disk")];
     mkdirSync(join(dir, "member"), { recursive: true });
     mkdirSync(disk);
     symlinkSync(disk, join(dir, "member", "wal"), "junction");
-    const data = await open(dir);
-    await close(data);
-    assert.equal(data.walDir, join(dir, "member", "wal", "etclite"));
+    await openWithWal(dir);
+    assert.ok(readdirSync(disk).some((name) => name.endsWith(".wal")));
     assert.ok(existsSync(join(dir, "member", "store", "store.db")));
-    rmSync(join(disk, "etclite"), { recursive: true });
-    mkdirSync(join(dir, "member", "log"));
-    // An existing WAL is not moved.
-    const second = await open(dir);
-    await close(second);
-    assert.equal(second.walDir, join(dir, "member", "log"));
   });
 });

@@ -25,7 +25,7 @@ import type { WalOptions } from "../../storage/wal/wal.ts";
 import { checkFormat } from "./check-format.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { createEtcdGuard } from "./etcd-guard-file.ts";
+import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, mountableDirsOf, names } from "./layout.ts";
@@ -105,7 +105,7 @@ export async function openExistingData(config: Config, logger: Logger): Promise<
 async function openLocked(
   config: Config,
   logger: Logger,
-  { found: paths, step, release }: LockedDir,
+  { found: paths, step, lockWal, release }: LockedDir,
   cacheOf?: ClusterId,
 ): Promise<DataDir> {
   const { dataDir: dir, member: memberDir, isCache } = paths;
@@ -122,6 +122,7 @@ async function openLocked(
 
     await createGuardOrWarn(memberDir, logger);
     if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
+    if (cacheOf !== undefined) await markAsMember(memberDir);
     await nodeDisk.makeDir(paths.stores);
 
     const disks = await dataDisksOf(paths);
@@ -157,6 +158,8 @@ async function openLocked(
           onWarning: (message, fields) => logger.at("wal").warn(message, fields as LogFields),
           whenFull: (error) => diskMonitor.whenFull(error),
         };
+        await lockWal();
+        await markAsMember(memberDir);
         const opened = await whileWorking(logger, "reading the WAL", () => openWal(walOptions, from));
         await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
           await opened.wal.close();
@@ -228,6 +231,8 @@ const closeStores = (stores: BackendPair): Promise<void> =>
 interface LockedDir extends DirLock {
   readonly found: Inventory;
   readonly step: Extract<StartStep, { action: "create" | "open" }>;
+  /** Creates and locks the WAL directory, unless it is locked already. `release` also releases that lock. */
+  lockWal(): Promise<void>;
 }
 
 /** Creates and locks the data and WAL directories, and performs the steps of `planStart` until they can be opened. */
@@ -247,6 +252,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     walLock?.release();
     lock.release();
   };
+  const lockWal = async (log: string) => {
+    await nodeDisk.makeDir(log);
+    walLock ??= await lockWalDir(log, member);
+  };
 
   try {
     await checkFormat(await takeInventory(dirs));
@@ -258,12 +267,13 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
 
       if (walLock === undefined && needsWalLock(step, found)) {
         // Until the WAL directory is locked, another server may change it, so the step is planned again.
-        await nodeDisk.makeDir(found.log);
-        walLock = await lockWalDir(found.log, member);
+        await lockWal(found.log);
         continue;
       }
 
-      if (step.action === "open" || step.action === "create") return { found, step, release };
+      if (step.action === "open" || step.action === "create") {
+        return { found, step, lockWal: () => lockWal(found.log), release };
+      }
       await performStep(step, found, dirs, logger);
     }
   } catch (error) {
@@ -275,6 +285,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
 function needsWalLock({ action }: StartStep, found: Inventory): boolean {
   // These steps take their own locks, and a conversion may choose another WAL directory.
   if (action === "discard restore" || action === "convert") return false;
+
+  // Scripts take `member/wal` as proof that the member has bootstrapped or joined, so it appears only with the WAL, as in etcd.
+  const isDefaultDir = found.log === walDirIn(found.member);
+  if (action === "create" && isDefaultDir) return found.entries.some(({ path }) => path === found.log);
 
   // A start that is rejected must not create a WAL directory.
   return action !== "refuse" || found.hasWal;
@@ -355,11 +369,14 @@ async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logge
   }
 }
 
+/** Creates `member/wal`, which scripts test for, also if the WAL is elsewhere or in a shared log. The server does not need it then. */
+const markAsMember = (member: string): Promise<void> => nodeDisk.makeDir(walDirIn(member)).catch(() => {});
+
 /**
  * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
  */
 async function createGuardOrWarn(member: string, logger: Logger): Promise<void> {
-  await createEtcdGuard(member).catch((error: Error) =>
+  await writeEtcdGuardFile(member).catch((error: Error) =>
     logger
       .at("datadir")
       .warn("failed to create the guard that stops etcd from starting on this data directory", {

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
-import { databaseIn, etcdWalIn } from "./etcd-guard-file.ts";
+import { databaseIn, walDirIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, hasEntry, type Inventory } from "./inventory.ts";
 import { names, type Operation, stagingDirOf } from "./layout.ts";
 
@@ -43,7 +43,7 @@ function planForEtcdData({ etcd, databases, member }: Inventory): StartStep | un
   if (etcd === "data" || etcd === "converting") return { action: "convert" };
 
   if (etcd === "WAL only" && databases.length === 0) {
-    const problem = `${etcdWalIn(member)} contains an etcd WAL, but its database, ${databaseIn(member)}, is missing`;
+    const problem = `${walDirIn(member)} contains an etcd WAL, but its database, ${databaseIn(member)}, is missing`;
     return refuse(new Error(`${problem}: mount its disk, or move the WAL away`));
   }
   return undefined;

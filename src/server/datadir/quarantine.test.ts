@@ -17,9 +17,10 @@ it("two quarantines in the same second keep both sets of data", async () => {
   const kept: string[] = [];
   for (const text of ["first", "second"]) {
     mkdirSync(join(member, "store"), { recursive: true });
-    mkdirSync(join(member, "log"), { recursive: true });
+    mkdirSync(join(member, "wal"), { recursive: true });
     writeFileSync(join(member, "store", "store.db"), text);
-    writeFileSync(join(member, "log", segment), text);
+    writeFileSync(join(member, "wal", segment), text);
+    writeFileSync(join(member, "wal", "owner"), "");
     kept.push(...(await quarantineDataDir(configFromObject({ dataDir }), now)));
     assert.equal(existsSync(join(member, "store")), false);
   }

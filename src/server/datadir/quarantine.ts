@@ -7,6 +7,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
+import { walDirIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
 import { dirsOf, isSeparateDisk, type MemberDirs, names, quarantinePrefix } from "./layout.ts";
 
@@ -47,12 +48,11 @@ const walFromEnd = (found: Inventory): Entry[] => entriesOfKind(found, "WAL").re
 
 /** @throws Error if a new `member` directory would put data on other disks than the operator has chosen. */
 async function checkReplaceable({ member, stores, log }: Inventory, { walDir }: MemberDirs): Promise<void> {
-  const defaultLog = join(member, names.wal);
-  const hasPlainLayout = stores === member && log === (walDir ?? defaultLog);
-  if (hasPlainLayout) {
-    const usesOtherDisk = (await isSeparateDisk(member)) || (await isSeparateDisk(defaultLog));
-    if (!usesOtherDisk) return;
-  }
+  const defaultLog = walDirIn(member);
+  const isWalInMember =
+    walDir === undefined && !(await isSeparateDisk(defaultLog)) && !(await isSeparateDisk(log));
+  const hasPlainLayout = stores === member && (log === walDir || isWalInMember);
+  if (hasPlainLayout && !(await isSeparateDisk(member))) return;
 
   throw new Error(
     `a restore cannot replace ${member}, whose files are linked, mounted or beside etcd's: move it and ${log} aside`,

@@ -12,7 +12,7 @@ import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owne
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
-import { createEtcdGuard } from "./etcd-guard-file.ts";
+import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { findOperations } from "./inventory.ts";
 import {
   type DataPaths,
@@ -60,7 +60,7 @@ export async function abandonAutomaticRestore({ dataDir, walDir }: MemberDirs): 
   if (!(await exists(staging))) return;
 
   const lock = await lockDir(staging);
-  await discard({ stores: staging, log: walDir ?? join(staging, names.wal) }).finally(() => lock.release());
+  await discard({ stores: staging, log: walDir ?? walDirIn(staging) }).finally(() => lock.release());
   await rm(staging, { recursive: true });
 }
 
@@ -117,7 +117,7 @@ class StagingAttempt {
     this.#operation = operation;
     this.#replaces = replaces;
     this.#staging = stagingDirOf(dirs.dataDir, operation);
-    this.#paths = { stores: this.#staging, log: dirs.walDir ?? join(this.#staging, names.wal) };
+    this.#paths = { stores: this.#staging, log: dirs.walDir ?? walDirIn(this.#staging) };
   }
 
   /** Checks that the directories may be written, and creates and locks the staging directory. */
@@ -157,7 +157,8 @@ class StagingAttempt {
   /** Durably renames the staging directory to `member`. */
   async publish(): Promise<void> {
     const { dataDir, walDir } = this.#dirs;
-    await createEtcdGuard(this.#staging);
+    await writeEtcdGuardFile(this.#staging);
+    await nodeDisk.makeDir(walDirIn(this.#staging));
     if (walDir !== undefined) await chownWal(dataDir, walDir);
     chownTreeToDirOwner(dataDir, this.#staging);
 

@@ -35,6 +35,16 @@ const frameMagicDurable = 0x464c4157;
 /** "WALf": the frame was written with syncing disabled. */
 const frameMagicUnsynced = 0x664c4157;
 
+/** Whether `head`, the start of a file, has the magic number of a segment. */
+export function hasSegmentMagic(head: Uint8Array): boolean {
+  const view = new DataView(head.buffer, head.byteOffset, head.length);
+  return (
+    head.length >= 8 &&
+    view.getUint32(0, true) === segmentMagicLow &&
+    view.getUint32(4, true) === segmentMagicHigh
+  );
+}
+
 /** The first 64 bytes of a segment. */
 export interface SegmentHeader {
   /** The segment's sequence number, starting at 0. */

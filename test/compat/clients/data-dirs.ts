@@ -3,7 +3,16 @@
  * it, and etclite must take over an etcd directory in place, even if parts of it are symlinks.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
@@ -39,8 +48,19 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
     const server = await ready(binary, name, flags);
     const expected = await state(server);
     await server.stop();
-    const copy = await exec("cp", [join(data(name), "member", "snap", "db"), join(dir, "backup.db")]);
-    assert.equal(copy.status, 1, "a backup job that copies etcd's database must fail");
+    const copy = join(dir, "backup.db");
+    await mustExec("cp", [join(data(name), "member", "snap", "db"), copy]);
+    for (const command of [[etcdutl], [binary, "utl"]] as const) {
+      const restore = [
+        "snapshot",
+        "restore",
+        copy,
+        "--skip-hash-check",
+        `--data-dir=${mkdtempSync(join(dir, "restored-"))}`,
+      ];
+      const { status } = await exec(command[0], [...command.slice(1), ...restore]);
+      assert.notEqual(status, 0, "a copy of the guard file must not restore as an empty store");
+    }
 
     const before = filesIn(join(dir, name));
     for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
@@ -80,7 +100,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
       await etcdServer.stop();
       await assertEtcdRejects("taken");
       const member = join(data("taken"), "member");
-      for (const name of ["store", "log", "snap/db"]) rmSync(join(member, name), { recursive: true });
+      for (const name of ["store", "wal/etclite", "snap/db"]) rmSync(join(member, name), { recursive: true });
       renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
       const back = await ready(etcd, "taken");
       assert.deepEqual(await state(back), expected);
@@ -126,6 +146,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
       "snap",
       "snapshots",
       "store",
+      "wal",
     ]);
   });
 }

@@ -177,7 +177,7 @@ async function dirChecks(
     },
   );
   await report.check("check reports corruption with the file and offset", async () => {
-    const log = join(server.dataDir, "member", "log");
+    const log = join(server.dataDir, "member", "wal");
     const path = join(log, readdirSync(log).sort()[0]!);
     const bytes = readFileSync(path);
     bytes[5000]! ^= 1;

@@ -161,7 +161,7 @@ const failures: Readonly<Record<string, Row>> = {
   "The only data is corrupt": {
     async run(site) {
       await site.first.stop();
-      rmSync(join(site.first.dataDir, "member/log"), { recursive: true });
+      rmSync(join(site.first.dataDir, "member/wal"), { recursive: true });
       const explicit = site.settings;
       site.settings = { "initial-cluster-state": "auto" };
       await site.start();

@@ -482,7 +482,7 @@ describe("utl repair", () => {
     await member.call("kv/put", put("large", "x".repeat(1_200_000)));
     await member.stop();
     await member.repair();
-    const options = { disk: nodeDisk, clock: systemClock, dir: join(member.dataDir, "member", "log") };
+    const options = { disk: nodeDisk, clock: systemClock, dir: join(member.dataDir, "member", "wal") };
     const { firstIndex } = await verifyWal(options.dir);
     const last = { index: firstIndex, term: 100 as Term };
     const read = new SegmentCursor(options, []).read((firstIndex - 4) as RaftIndex, last, 1);

@@ -101,7 +101,7 @@ export class Site {
   }
 
   removeWalSegments(): void {
-    const log = join(this.dataDir, "member", "log");
+    const log = join(this.dataDir, "member", "wal");
     for (const name of readdirSync(log)) if (name.endsWith(".wal")) rmSync(join(log, name));
   }
 

@@ -92,7 +92,7 @@ async function trim(members: readonly ClusterMember[]): Promise<void> {
 }
 
 export function segmentsOf({ dataDir }: ClusterMember): string[] {
-  const dir = join(dataDir, "member", "log");
+  const dir = join(dataDir, "member", "wal");
   return readdirSync(dir)
     .filter((name) => name.endsWith(".wal"))
     .sort()
@@ -106,7 +106,7 @@ export function replace({ dataDir }: ClusterMember, path: string, count: number)
 }
 
 export function applyFaults(member: ClusterMember, wal: WalState, database: DatabaseState): void {
-  if (wal === "short") replace(member, "member/log", keyCounts.short);
+  if (wal === "short") replace(member, "member/wal", keyCounts.short);
   if (wal === "corrupt") corruptValue(segmentsOf(member), keyCounts.corrupt + 1);
   if (wal === "missing") for (const path of segmentsOf(member)) rmSync(path);
   const store = join(member.dataDir, "member", "store");

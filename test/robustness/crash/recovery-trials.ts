@@ -225,7 +225,7 @@ async function singleEntryPoints(check: Check): Promise<void> {
     assert.deepEqual(ids(await post(member, "kv/range", { key: btoa("k") })), ids(before));
   });
   await check("a missing WAL directory needs --force-new-cluster", async (copies, member) => {
-    rmSync(join(member.dataDir, "member", "log"), { recursive: true });
+    rmSync(join(member.dataDir, "member", "wal"), { recursive: true });
     assert.equal(await tryStart(copies, member), undefined);
     assert.match(member.server!.log(), /--force-new-cluster/);
     assert.equal(await tryStart(copies, member, { "force-new-cluster": true }), all);
@@ -357,7 +357,7 @@ async function clusterCells(
 async function clusterLosses(check: Check): Promise<void> {
   await check("a member with a short WAL and a lagging one elect no leader", async (copies, member) => {
     const [, lagging, intact] = copies.cluster.members;
-    replace(member, "member/log", behind);
+    replace(member, "member/wal", behind);
     replace(member, "member/store", short);
     replace(lagging!, "", short);
     await copies.startAll([member, lagging!]);
@@ -389,7 +389,7 @@ async function clusterLosses(check: Check): Promise<void> {
       `all members lose their tails, and their databases have ${databases} keys`,
       async (copies) => {
         for (const [at, member] of copies.cluster.members.entries()) {
-          replace(member, "member/log", behind);
+          replace(member, "member/wal", behind);
           replace(member, "member/store", databases[at]!);
         }
         await copies.startAll();

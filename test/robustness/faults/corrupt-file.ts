@@ -6,7 +6,7 @@ import type { Random } from "../../framework/random.ts";
 /** Overwrites up to 64 bytes of a WAL or backend file and returns a description of the change. */
 export function corruptFile(dataDir: string, random: Random): string {
   const member = join(dataDir, "member");
-  const dirs = readdirSync(member).filter((name) => name === "log" || name.startsWith("store"));
+  const dirs = readdirSync(member).filter((name) => name === "wal" || name.startsWith("store"));
   const files = dirs
     .flatMap((dir) => readdirSync(join(member, dir)).map((name) => join(member, dir, name)))
     .filter((path) => !path.endsWith("-shm") && statSync(path).isFile() && statSync(path).size > 0);

@@ -103,7 +103,7 @@ export const store: Scenario = async (stage) => {
   const afterStart = ({ from }: { from: number }) => from >= start.to;
   const phases = {
     "first start": [start],
-    rotation: timeline.spans(/^openat.*\.wal\.tmp"/, /^fsync.*\/log>/).filter(afterStart),
+    rotation: timeline.spans(/^openat.*\.wal\.tmp"/, /^fsync.*\/wal>/).filter(afterStart),
     checkpoint: timeline.spans(/^fsync.*\/store\.db>/).filter(afterStart),
     compaction: compactions,
   };

@@ -41,7 +41,7 @@ const parts: Readonly<Record<string, { readonly share: number; readonly trials: 
 const ignoredSyncCases = [
   { what: "the WAL", part: "log", ignoreSyncs: "\\.wal$" },
   { what: "the store", part: "store", ignoreSyncs: "^store\\.db" },
-  { what: "directories", part: "first", ignoreSyncs: "^(member|log|store|snap|etclite)?$" },
+  { what: "directories", part: "first", ignoreSyncs: "^(member|wal|store|snap|etclite)?$" },
 ];
 const lossesUntilFound = 20;
 

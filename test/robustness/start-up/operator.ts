@@ -132,7 +132,7 @@ export class Operator {
   async #untilChanged(ended: Promise<unknown>): Promise<void> {
     const member = this.#member;
     mkdirSync(member.dataDir, { recursive: true });
-    const dirs = [member.dataDir, member.path(), member.path("log")].filter((dir) => existsSync(dir));
+    const dirs = [member.dataDir, member.path(), member.path("wal")].filter((dir) => existsSync(dir));
     let left = this.#random.between(1, dirs.length === 1 ? 2 : 16);
     const { promise, resolve } = Promise.withResolvers<void>();
     const watchers = dirs.map((dir) =>

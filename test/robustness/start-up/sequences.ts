@@ -132,7 +132,7 @@ const steps = {
     await force(context);
     if (context.site.peers.length > 0) return;
     await context.site.stop();
-    remove(context.site.first.path("log"));
+    remove(context.site.first.path("wal"));
     context.site.first.start();
     if (typeof (await context.site.first.outcome()) === "string") {
       await context.site.kill();
@@ -143,13 +143,13 @@ const steps = {
   async "offline-unapplied-image"(context: Context) {
     const { site, images } = context;
     const log = join(site.dir, "wal");
-    copy(site.first.path("log"), log);
+    copy(site.first.path("wal"), log);
     await site.serve();
     await site.write();
     await site.uploaded();
     await site.kill();
     copy(images.at(-1)!.dir, site.first.dataDir);
-    copy(log, site.first.path("log"));
+    copy(log, site.first.path("wal"));
     await catchUpLate(context);
   },
   /** A spare card is prepared with a restore, and copied before its first start. */
@@ -186,7 +186,7 @@ async function recover({ site, operator }: Context): Promise<void> {
 const rollBack = ({ site, random, images }: Context): void =>
   copy(random.pick(images).dir, site.first.dataDir);
 const loseTail = ({ site, images }: Context): void =>
-  copy(join(images.at(-1)!.dir, "member/log"), site.first.path("log"));
+  copy(join(images.at(-1)!.dir, "member/wal"), site.first.path("wal"));
 
 /** A single member cannot know that it is stale until the target returns. */
 async function catchUpLate({ site, operator }: Context): Promise<void> {

@@ -24,7 +24,7 @@ export async function createEtcdDir(dir: string, history = twoKeys()): Promise<s
   history.meta("meta", "confState", '{"voters":[42],"auto_leave":false}');
   await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: term });
   await backend.close();
-  await createWal(join(member, "log"), {
+  await createWal(join(member, "wal"), {
     metadata: etcdMetadata,
     snapshot: { index: 5 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
     entries: [{ type: EntryType.normal, term, index: 6 as RaftIndex, data: new Uint8Array(0) }],
