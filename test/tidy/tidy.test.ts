@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../framework/paths.ts";
 import { suites } from "../framework/suites.ts";
+import { runtimeDependent } from "../release/runtimes/selection.ts";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, importsOf, layerViolations, missingExtensions } from "./imports.ts";
@@ -45,6 +46,11 @@ describe("tidy", () => {
     const isDescribed = (name: string) =>
       [name, name.replace(/\/.*/, "/*")].some((text) => page.includes(`\`${text}\``));
     none(declared.filter((name) => !isDescribed(name)));
+  });
+
+  it("has a test file for each prefix that CI repeats on Deno and Node", () => {
+    const tests = sources.filter(({ path }) => path.endsWith(".test.ts"));
+    none(runtimeDependent.filter((prefix) => !tests.some(({ path }) => path.startsWith(prefix))));
   });
 
   it("runs every suite in .ci/run or in the nightly workflow", () => {

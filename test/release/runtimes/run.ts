@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
- * Node version. selection.ts lists the files that are left out. `deno task test` runs this script on Deno.
+ * Node version. selection.ts lists the files that it runs by default. `deno task test` runs this script on Deno.
  */
 import { readdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -21,7 +21,7 @@ import {
   oldestVersion,
 } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
-import { batchesOf, runsOn } from "./selection.ts";
+import { batchesOf, dependsOnRuntime } from "./selection.ts";
 
 interface Counts {
   passed: number;
@@ -109,6 +109,11 @@ if (options.help) {
   process.exit(0);
 }
 
+function isSelected(file: string): boolean {
+  if (positionals.length > 0) return positionals.some((part) => file.includes(part));
+  return options.all || dependsOnRuntime(file);
+}
+
 // The slowest files are in `test`. Starting with them keeps all cores busy until the end.
 const files = ["test", "src"]
   .flatMap((dir) =>
@@ -118,7 +123,7 @@ const files = ["test", "src"]
   )
   .map((name) => name.replaceAll("\\", "/"))
   .filter((name) => name.endsWith(".test.ts"))
-  .filter((name) => positionals.length === 0 || positionals.some((part) => name.includes(part)));
+  .filter(isSelected);
 
 // `npm test` covers the pinned Bun.
 const selected = runtimes.filter(({ name }) =>
@@ -135,12 +140,7 @@ const dir = scratchDir("runtimes");
 let batchCount = 0;
 // All workers take their next batch from this iterator.
 const queue = runs
-  .flatMap((run) => {
-    const own = files.filter(
-      (file) => options.all || positionals.length > 0 || runsOn(run.runtime.name, file),
-    );
-    return batchesOf(own).map((batch) => ({ run, batch }));
-  })
+  .flatMap((run) => batchesOf(files).map((batch) => ({ run, batch })))
   .toSorted((a, b) => files.indexOf(a.batch[0]!) - files.indexOf(b.batch[0]!))
   .values();
 const durations: { readonly name: string; readonly seconds: number }[] = [];

@@ -1,74 +1,66 @@
-/** Selects the test files of the suite. CI runs all files on the pinned Bun. Each pattern is a path prefix. */
+/** Selects the test files that CI repeats on Deno and Node. It runs all files on the pinned Bun. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
 
-/** Checks of sources and documents, the suites' own tools, and the long simulations, which use no real clock, disk or network. */
-const bunOnly = [
-  "src/raft/simulation",
-  "test/compat/",
-  "test/e2e/chart/",
-  "test/e2e/docs/readme/",
-  "test/framework/",
-  "test/fuzz/",
-  "test/release/console-bundle",
-  "test/release/log-fields",
-  "test/release/signature",
-  "test/robustness/",
-  "test/sim/auto-rules",
-  "test/sim/bugs",
-  "test/sim/etcd-bugs/",
-  "test/sim/scenarios/snapshot",
-  "test/sim/shared/shared-simulation",
-  "test/sim/simulation",
-  "test/sim/trace/",
-  "test/tidy/",
-  "test/tools/",
-];
-
 /**
- * Logic that receives its clock, disk and network as parameters, and slow scenarios whose use of the runtime other files cover.
- * Deno and Node both use V8, so one of them is enough.
+ * The tests of the code that calls the runtime, as path prefixes. The other code receives its clock, disk and network as
+ * parameters, or uses them through this code.
  */
-const engineOnly = [
-  "src/api/grpc/",
-  "src/codec/errors/",
-  "src/config/",
-  "src/raft/",
-  "src/replication/raft/",
-  "src/server/",
-  "src/state/",
-  "src/storage/bbolt/",
-  "src/storage/etcd-wal/",
-  "src/storage/wal/",
-  "test/integration/auth/",
-  "test/integration/processes/auto",
-  "test/integration/processes/corrupt-member",
-  "test/sim/",
-];
+export const runtimeDependent: readonly string[] = [
+  // The adapters, and the built-in functions that differ.
+  "src/lib/",
 
-/** Tests in those directories that use sockets, files, threads, SQLite or cryptographic keys. */
-const everywhere = [
-  "src/api/grpc/kv/txn-response-limit",
-  "src/api/grpc/maintenance/",
+  // Sockets, TLS and HTTP.
+  "src/api/http/",
+  "src/api/peer/",
+  "src/backup/s3/",
+  "src/client/",
+  "src/cmd/proxy/",
+  "src/transport/",
+  "test/integration/client/tls",
+  "test/integration/processes/concurrent-load",
+  "test/integration/processes/tls-callers",
+  "test/integration/proxy/tls",
+  "test/integration/responses/unread-streams",
+  "test/integration/tracing/",
+
+  // Cryptography and compression.
   "src/api/grpc/reflection/",
-  "src/server/auth/",
-  "src/server/datadir/",
-  "src/state/mvcc/model",
-  "src/state/mvcc/watch/watch-model",
-  "src/storage/wal/real-disk",
+  "src/backup/encrypted-target",
+  "src/backup/entries-file",
+  "src/server/auth/jwt-tokens",
   "test/integration/auth/signed-tokens",
-  "test/robustness/crash/store-ahead",
+  "test/integration/secrets/cluster-secret",
+
+  // Files, threads and SQLite.
+  "src/api/grpc/maintenance/snapshot",
+  "src/backup/directory-target",
+  "src/server/datadir/open-data",
+  "src/storage/backend/sqlite/corruption.test",
+  "src/storage/backend/sqlite/crash",
+  "src/storage/backend/sqlite/sqlite-backend",
+  "src/storage/backend/sqlite/transient-reads",
+  "src/storage/backend/sqlite/value-file",
+  "src/storage/wal/real-disk",
+  "test/integration/audit/audit-log",
+
+  // Processes, signals and the library's entry points.
+  "src/cmd/run-server",
+  "src/cmd/until-stopped",
+  "src/embed/npm/client.test",
+  "src/embed/npm/etcd",
+  "test/integration/commands/",
+  "test/integration/local/",
+  "test/integration/processes/absent-peers",
+  "test/integration/processes/ctl-bytes",
+  "test/integration/processes/signals",
+  "test/integration/processes/snapshot-save",
 ];
 
 /** `file` is relative to the repository, with forward slashes. */
-export function runsOn(runtime: string, file: string): boolean {
-  const isIn = (prefixes: readonly string[]) => prefixes.some((prefix) => file.startsWith(prefix));
-  if (isIn(everywhere)) return true;
-  if (isIn(bunOnly)) return false;
-  // Deno loads modules faster than Node.
-  return runtime !== "node" || !isIn(engineOnly);
-}
+export const dependsOnRuntime = (file: string): boolean =>
+  runtimeDependent.some((prefix) => file.startsWith(prefix));
 
 const batchFilesMax = 12;
 /**
