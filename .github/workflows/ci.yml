@@ -76,3 +76,5 @@ jobs:
       - run: npm run compile
       - run: npm run suite -- compiled
         shell: bash # PowerShell removes the `--`
+      - if: runner.os == 'macOS'
+        run: npx bun test ./src/lib/runtime/drive-cache.test.ts

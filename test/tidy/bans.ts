@@ -153,6 +153,12 @@ const bans: readonly Ban[] = [
     in: "code",
   },
   {
+    pattern: /\bf(?:data)?syncSync\b/,
+    reason: "on macOS, this does not flush the drive's cache; use lib/runtime/drive-cache.ts",
+    where: productOutsideRuntime,
+    in: "code",
+  },
+  {
     pattern: /\bmkdir(?:Sync)?\(/,
     reason:
       "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",

@@ -1,8 +1,10 @@
 /** Creates and replaces a host's files durably. */
+
 import { existsSync } from "node:fs";
 import { chmod, chown, open, readFile, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { syncHandle } from "../../lib/runtime/drive-cache.ts";
 
 export interface NewFile {
   readonly name: string;
@@ -58,7 +60,7 @@ export async function createFiles(
       try {
         if (ownerId !== undefined) await file.chown(ownerId, 0);
         await file.writeFile(text);
-        await file.sync();
+        await syncHandle(file);
       } finally {
         await file.close();
       }

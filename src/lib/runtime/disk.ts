@@ -8,10 +8,7 @@
  *
  * Windows: `fdatasync` is FlushFileBuffers. sync-dir.ts describes directories.
  *
- * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and Deno
- * (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
- * power failure (but not a process or kernel crash) can therefore lose acknowledged writes.
- * `flushesDriveCache` is false in that case, and the server logs a warning.
+ * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. drive-cache.ts adds it where the runtime does not.
  */
 
 import {
@@ -31,6 +28,7 @@ import {
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../disk.ts";
+import { flushDriveCache } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
@@ -39,9 +37,6 @@ import { syncDir } from "./sync-dir.ts";
 /** Owner-only access, because the WAL contains every value. etcd uses the same modes. */
 const fileMode = 0o600;
 const dirMode = 0o700;
-
-/** False if `writeDurably` and `sync` do not flush the drive's write cache (see above). */
-export const flushesDriveCache = !(process.platform === "darwin" && process.versions["bun"] !== undefined);
 
 /**
  * The file systems on which the `power-cut` suite shows that an O_DSYNC write is durable, with and without O_DIRECT.
@@ -161,6 +156,7 @@ class NodeFile implements DiskFile {
     await promisified<void>((done) =>
       fdatasync(this.#fd, done as (error: NodeJS.ErrnoException | null) => void),
     );
+    await flushDriveCache(this.#fd);
   }
 
   async truncate(sizeBytes: number): Promise<void> {

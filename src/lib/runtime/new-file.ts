@@ -6,10 +6,12 @@
  * for it, in the file and in memory, so the rest goes through a second descriptor. Only local file systems get
  * direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
  */
+
 import { close, constants, open, write } from "node:fs";
 import { type FileHandle, open as openHandle } from "node:fs/promises";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
 import { writeAll } from "./disk.ts";
+import { flushDriveCache } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 
 /** The largest block size of any drive. */
@@ -99,6 +101,7 @@ export class NewFile {
   async finish(): Promise<void> {
     if (this.#direct !== undefined) await this.#flushBuffer(this.#direct);
     await this.handle.datasync();
+    await flushDriveCache(this.handle.fd);
   }
 
   async #flushBuffer({ fd, memory }: Direct): Promise<void> {

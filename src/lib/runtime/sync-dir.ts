@@ -5,8 +5,10 @@
  * provides. A failure is ignored there, and NTFS then makes the change durable with its next journal commit.
  * @see etcd's `fileutil.OpenDir`.
  */
+
 import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { flushDriveCacheBlocking, syncHandle } from "./drive-cache.ts";
 
 const isWindows = process.platform === "win32";
 const openFlags = isWindows ? "r+" : "r";
@@ -15,7 +17,7 @@ const openFlags = isWindows ? "r+" : "r";
 export async function syncDir(dir: string): Promise<void> {
   try {
     const handle = await open(dir, openFlags);
-    await handle.sync().finally(() => handle.close());
+    await syncHandle(handle).finally(() => handle.close());
   } catch (error) {
     if (!isWindows) throw error;
   }
@@ -27,6 +29,7 @@ export function syncDirBlocking(dir: string): void {
   try {
     descriptor = openSync(dir, openFlags);
     fsyncSync(descriptor);
+    flushDriveCacheBlocking(descriptor);
   } catch (error) {
     if (!isWindows) throw error;
   } finally {

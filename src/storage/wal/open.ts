@@ -3,7 +3,8 @@
 import { sameBytes } from "../../lib/bytes.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { flushesDriveCache, nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { flushesDriveCache } from "../../lib/runtime/drive-cache.ts";
 import { randomU32 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
@@ -46,7 +47,7 @@ export async function openWal(options: WalOptions, from: RaftIndex): Promise<Ope
   const { dir } = options;
   const settings = resolveOptions(options);
   const { disk, sync, onWarning } = settings;
-  if (sync && disk === nodeDisk && !flushesDriveCache) {
+  if (sync && disk === nodeDisk && !flushesDriveCache()) {
     onWarning("fsync does not flush the drive cache on this runtime; a power failure may lose data", {
       dir,
     });

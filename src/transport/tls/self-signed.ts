@@ -1,9 +1,11 @@
 /** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while they are valid. */
+
 import { X509Certificate } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { syncHandle } from "../../lib/runtime/drive-cache.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { issue, lastMs, plausibleFromMs } from "./issue.ts";
 
@@ -102,7 +104,7 @@ async function writeSynced(path: string, text: string, mode: number): Promise<vo
   const file = await open(path, "w", mode);
   try {
     await file.writeFile(text);
-    await file.sync();
+    await syncHandle(file);
   } finally {
     await file.close();
   }

@@ -37,6 +37,10 @@ await report.check("does not contain the build directory's path", async () => {
 
 let server = await ServerProcess.start({ binary, dir });
 await report.check("starts and is healthy", () => server.ready());
+await report.check("can flush the drive's cache", async () => {
+  assert.doesNotMatch(server.log(), /does not flush the drive cache/);
+});
+
 await report.check("logs the lines that launchers wait for", async () => {
   await server.logged(/ready to serve client requests/);
   await server.logged(/"status":"SERVING"/);

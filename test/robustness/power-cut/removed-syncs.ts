@@ -66,7 +66,7 @@ export const syncSites: readonly SyncSite[] = [
     instead: "false",
     neededIn: "ext4/store",
   },
-  { name: "database-wal", file: connection, code: "«fdatasyncSync(descriptor)»", neededIn: "ext4/store" },
+  { name: "database-wal", file: connection, code: "«syncDataBlocking(descriptor)»", neededIn: "ext4/store" },
   {
     name: "database-name",
     file: connection,
@@ -85,7 +85,7 @@ export const syncSites: readonly SyncSite[] = [
     code: "«backend.sync()»",
     neededIn: "ext4/store",
   },
-  { name: "values", file: valueWriter, code: "«fdatasyncSync(this.#open())»", neededIn: "ext4/store" },
+  { name: "values", file: valueWriter, code: "«syncDataBlocking(this.#open())»", neededIn: "ext4/store" },
   { name: "values-name", file: valueWriter, code: "«syncDirBlocking(dirname(this.#path))»" },
   {
     name: "before-reuse",
@@ -99,7 +99,7 @@ export const syncSites: readonly SyncSite[] = [
   {
     name: "snapshot-database",
     file: "storage/backend/sqlite/bulk-load.ts",
-    code: "«fdatasyncSync(this.#descriptor)»",
+    code: "«syncDataBlocking(this.#descriptor)»",
     neededIn: "ext4/snapshot",
   },
   {

@@ -1,4 +1,5 @@
 /** `snapshot save`: downloads one member's database to a file, atomically. */
+
 import { createHash } from "node:crypto";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -10,6 +11,7 @@ import { goStatusText } from "../../../codec/errors/table.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
+import { syncHandle } from "../../../lib/runtime/drive-cache.ts";
 import { syncDir } from "../../../lib/runtime/sync-dir.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -53,7 +55,7 @@ async function save(call: CtlCall, client: Client, endpoint: string, path: strin
     const { size, version } = await receive(call, client, file, () =>
       logger.info("fetching snapshot", { endpoint }),
     );
-    await file.sync();
+    await syncHandle(file);
     await file.close();
     const took = formatGoDuration(performance.now() - started);
     logger.info("fetched snapshot", { endpoint, size: humanBytes(size), took, "etcd-version": version });

@@ -1,9 +1,11 @@
 /** Writes buckets to a new snapshot file, in the format of `etcdctl snapshot save`. */
+
 import { createHash } from "node:crypto";
 import { type FileHandle, link, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
+import { syncHandle } from "../../../lib/runtime/drive-cache.ts";
 import { exists } from "../../../lib/runtime/exists.ts";
 import { finishAsync, isPause } from "../../../lib/steps.ts";
 import { freeOnDisk } from "../../../server/datadir/copy-space.ts";
@@ -64,7 +66,7 @@ async function fill(file: FileHandle, part: string, buckets: readonly BucketSour
     }
   }
   await file.writeFile(hash.digest()).catch(writeFailed);
-  await file.sync().catch(writeFailed);
+  await syncHandle(file).catch(writeFailed);
   return plan.bytes + hashBytes;
 }
 

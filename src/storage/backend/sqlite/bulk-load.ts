@@ -3,7 +3,9 @@
  * synced in chunks with pauses in between, because a Raft WAL on the same disk is synced for every response
  * and would queue behind it.
  */
-import { closeSync, fdatasyncSync, openSync } from "node:fs";
+
+import { closeSync, openSync } from "node:fs";
+import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
 
 /** The pause after an fsync, as a multiple of that fsync's duration. */
 const pauseFactor = 2;
@@ -34,7 +36,7 @@ export class BulkLoadSyncer {
 
   sync(): void {
     this.#syncValues();
-    if (this.#descriptor !== undefined) fdatasyncSync(this.#descriptor);
+    if (this.#descriptor !== undefined) syncDataBlocking(this.#descriptor);
   }
 
   close(): void {

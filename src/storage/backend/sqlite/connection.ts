@@ -4,9 +4,11 @@
  * No other code in the process may open and close the database file or the -shm file: closing any descriptor
  * of a file releases all of the process's POSIX locks on it, including SQLite's.
  */
-import { closeSync, fdatasyncSync, openSync, statfsSync, statSync } from "node:fs";
+
+import { closeSync, openSync, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { assert } from "../../../lib/assert.ts";
+import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
@@ -140,7 +142,7 @@ function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean
 export function syncWal(file: string): void {
   const descriptor = openSync(`${file}-wal`, "r+");
   try {
-    fdatasyncSync(descriptor);
+    syncDataBlocking(descriptor);
   } finally {
     closeSync(descriptor);
   }

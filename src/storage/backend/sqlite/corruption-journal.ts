@@ -7,6 +7,7 @@ import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
+import { syncHandle } from "../../../lib/runtime/drive-cache.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 
@@ -42,7 +43,7 @@ async function readJournal(dir: string, file: string): Promise<CorruptionJournal
     try {
       await handle.truncate(sizeBytes);
       await handle.appendFile(line);
-      await handle.sync();
+      await syncHandle(handle);
     } finally {
       await handle.close();
     }

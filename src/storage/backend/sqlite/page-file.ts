@@ -5,8 +5,10 @@
  * Only the writer thread changes the file, so its pages are stable during a call. They are current after a checkpoint.
  * @see https://sqlite.org/fileformat2.html, "B-tree Pages" and "Pointer Map or Ptrmap Pages"
  */
-import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from "node:fs";
+
+import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
 import { alignedMemory } from "../../../lib/runtime/aligned-memory.ts";
+import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { toValueFileError } from "./value-file.ts";
 
@@ -103,7 +105,7 @@ export class PageFile {
         for (const [start, end] of gaps) bytes.fill(0, start, end);
         writeSync(this.#descriptor, bytes, 0, bytes.length, offset);
       }
-      if (sync) fdatasyncSync(this.#descriptor);
+      if (sync) syncDataBlocking(this.#descriptor);
     } catch (error) {
       throw error instanceof BackendCorruptError ? error : toValueFileError(error, this.#file);
     }

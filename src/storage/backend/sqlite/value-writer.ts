@@ -6,10 +6,12 @@
  * 2. Freed blocks are overwritten or truncated only after the transaction that freed them is durable and no read
  *    predates it (`beforeReuse`).
  */
-import { closeSync, constants, fdatasyncSync, ftruncateSync, openSync, statSync, writeSync } from "node:fs";
+
+import { closeSync, constants, ftruncateSync, openSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { crc32c } from "../../../lib/crc32c.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
+import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
@@ -174,7 +176,7 @@ export class ValueWriter {
   }
 
   sync(): void {
-    if (!this.#isSynced && this.#options.sync) fdatasyncSync(this.#open());
+    if (!this.#isSynced && this.#options.sync) syncDataBlocking(this.#open());
     this.#isSynced = true;
   }
 
