@@ -9,9 +9,12 @@ import type { RevisionHash } from "../../state/mvcc/types.ts";
 import { type CompactionHash, CompactionHashes } from "../../state/store/compaction-hashes.ts";
 import type { PeerHash } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
+import { compareWithPeers } from "./compare-with-peer.ts";
+import { isUnanimous, outvotedError } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
+import { SkippedPeers } from "./skipped-peers.ts";
 
 const localId = 1n as MemberId;
 const hashOf = (hash: number, revision = 10, compactRevision = 5): RevisionHash => ({
@@ -50,7 +53,8 @@ const deps: CheckDependencies = {
   localId,
   logger: silentLogger as Logger,
   timeoutMs: 7_000,
-  hashNow: async () => (state.now.length > 1 ? state.now.shift()! : state.now[0]!),
+  revisions: () => state.now[0]!,
+  hashAt: async () => (state.now.length > 1 ? state.now.shift()! : state.now[0]!),
   compactionHashes: () => state.compactions,
   fetchPeerHashes: async (revision) => {
     state.requested.push(revision);
@@ -88,7 +92,7 @@ describe("initial corruption check", () => {
   });
 
   it("fails if the local data cannot be read", async () => {
-    const broken = { ...deps, hashNow: () => Promise.reject(new Error("store.db: checksum")) };
+    const broken = { ...deps, hashAt: () => Promise.reject(new Error("store.db: checksum")) };
     await assert.rejects(initialCheck(broken), { message: "1 failed to fetch hash (store.db: checksum)" });
   });
 });
@@ -154,6 +158,57 @@ describe("periodic corruption check", () => {
     await periodicCheck(deps);
     assert.deepEqual(state.alarms, [1n]);
   });
+});
+
+describe("a cluster that was compacted at its current revision", () => {
+  /** For that revision, the peers respond with the hash of the compaction, and with `hashes` for their current data. */
+  function idleWith(...hashes: number[]): CheckDependencies {
+    state.now = [hashOf(1, 10, 10)];
+    const fetchPeerHashes = async (revision: number) =>
+      hashes.map((hash, at) => responded(2 + at, revision === 10 ? hashOf(9, 10, 5) : hashOf(hash, 10, 10)));
+    return { ...deps, fetchPeerHashes };
+  }
+
+  it("finds a member that differs, periodically and at its start", async () => {
+    await periodicCheck(idleWith(1, 2));
+    assert.deepEqual(state.alarms, [3n]);
+    await assert.rejects(initialCheck(idleWith(2, 2)), /found data inconsistency/);
+  });
+
+  it("can disarm an alarm, and replace the data of a member that differs", async () => {
+    assert.equal(isUnanimous(await compareWithPeers(idleWith(1, 1), "thorough")), true);
+
+    const differing = await compareWithPeers(idleWith(2, 2), "thorough");
+    assert.equal(isUnanimous(differing), false);
+    assert.match(outvotedError(localId, differing)!.message, /their hash is 2/);
+  });
+
+  it("does not blame a peer that has received a write in the meantime", async () => {
+    state.now = [hashOf(1, 10, 10), hashOf(2, 11, 10)];
+    state.results = [responded(2, hashOf(2, 11, 10)), responded(3, hashOf(2, 11, 10))];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, []);
+  });
+});
+
+it("a peer that cannot be compared is counted, and is a problem from the third check until it can", async () => {
+  let skippedCount = 0;
+  const skipped = new SkippedPeers(() => skippedCount++);
+  const check = async () => {
+    skipped.record(await periodicCheck(deps));
+    return skipped.faults().map(({ text }) => text);
+  };
+
+  state.results = [responded(2, hashOf(7, 10, 4)), failed(3, new Error("connection refused"))];
+  assert.deepEqual(await check(), []);
+  assert.deepEqual(await check(), []);
+  assert.deepEqual(await check(), [
+    "could not compare its data with member 2 in the last 3 checks: the compact revisions are 5 and 4",
+  ]);
+  assert.equal(skippedCount, 6);
+
+  state.results = [responded(2, hashOf(1))];
+  assert.deepEqual(await check(), []);
 });
 
 describe("compact hash check", () => {

@@ -7,7 +7,7 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { compareIds, formatId } from "../../state/membership/member.ts";
 import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
-import { type ComparedHashes, compareHashes } from "./compare-hashes.ts";
+import { type ComparedHashes, groupByHash } from "./compare-hashes.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
 export class CompactHashCheck {
@@ -28,7 +28,7 @@ export class CompactHashCheck {
     for (const hash of this.#deps.compactionHashes()) {
       if (hash.hashRevision <= this.#checked) break;
       count++;
-      const results = await this.#deps.fetchPeerHashes(hash.hashRevision);
+      const results = await this.#deps.fetchPeerHashes(hash.hashRevision, "quick");
       if (results.length > 0 && this.#compare(hash, results)) break;
     }
     logger.info("finished compaction hash check", { "number-of-hashes-checked": count });
@@ -37,7 +37,7 @@ export class CompactHashCheck {
   /** Returns true if older hashes need no check: all members were compared, or an alarm was raised. */
   #compare(hash: CompactionHash, results: readonly PeerHashResult[]): boolean {
     const compared = results.filter((result) => this.#isComparable(hash, result, results.length));
-    const found = compareHashes(this.#deps.localId, hash, results);
+    const found = groupByHash(this.#deps.localId, hash.hash, compared, results.length);
     if (found.corrupt.length === 0) return this.#recordMatch(hash, compared.length, results.length);
     this.#reportMismatch(hash, found);
     return true;

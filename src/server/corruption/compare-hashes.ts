@@ -1,11 +1,11 @@
 /** Identifies corrupt members by comparing their hashes. */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import type { RevisionHash } from "../../state/mvcc/types.ts";
+import type { Comparison } from "./compare-with-peer.ts";
 import type { PeerHashResult } from "./peer-hashes.ts";
 
 export interface ComparedHashes {
-  /** Only members with the same compact revision: with a different one, the same data hashes differently. */
+  /** Only the members whose hashes can be compared. */
   readonly membersByHash: ReadonlyMap<number, readonly MemberId[]>;
   /** The hash shared by a majority of all members; undefined if there is none. */
   readonly majority: number | undefined;
@@ -13,20 +13,26 @@ export interface ComparedHashes {
   readonly corrupt: readonly MemberId[];
 }
 
-export function compareHashes(
+export function findMajority(localId: MemberId, { own, peers }: Comparison): ComparedHashes {
+  const comparable = peers.filter(({ result }) => result !== "unknown");
+  return groupByHash(localId, own.hash, comparable, peers.length);
+}
+
+/** `comparable` are those of the `peerCount` peers whose hashes cover the same versions as `ownHash`. */
+export function groupByHash(
   localId: MemberId,
-  own: Pick<RevisionHash, "hash" | "compactRevision">,
-  results: readonly PeerHashResult[],
+  ownHash: number,
+  comparable: readonly PeerHashResult[],
+  peerCount: number,
 ): ComparedHashes {
-  const membersByHash = new Map<number, MemberId[]>([[own.hash, [localId]]]);
-  for (const { member, hash: remote } of results) {
-    if (remote?.compactRevision !== own.compactRevision) continue;
-    const same = membersByHash.get(remote.hash);
+  const membersByHash = new Map<number, MemberId[]>([[ownHash, [localId]]]);
+  for (const { member, hash: remote } of comparable) {
+    const same = membersByHash.get(remote!.hash);
     if (same) same.push(member.id);
-    else membersByHash.set(remote.hash, [member.id]);
+    else membersByHash.set(remote!.hash, [member.id]);
   }
 
-  const quorum = quorumOf(results.length + 1);
+  const quorum = quorumOf(peerCount + 1);
   const majority = [...membersByHash].find(([, ids]) => ids.length >= quorum)?.[0];
   if (membersByHash.size === 1) return { membersByHash, majority, corrupt: [] };
   if (majority === undefined) return { membersByHash, majority, corrupt: [noMember] };

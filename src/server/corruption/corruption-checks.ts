@@ -8,19 +8,21 @@ import type { Logger } from "../../lib/logger.ts";
 import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import type { AutoSettings } from "../../replication/raft/auto/protocol.ts";
 import { formatId } from "../../state/membership/member.ts";
+import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { alarmChange } from "../../state/requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerQueries } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
-import { compareWithPeer } from "./compare-with-peer.ts";
+import { compareWithPeer, compareWithPeers } from "./compare-with-peer.ts";
 import type { CorruptionPolicy } from "./corruption-policy.ts";
-import { checkAgainstMajority, heal } from "./heal.ts";
+import { isUnanimous, outvotedError } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
 import { LearnerCheck } from "./learner-check.ts";
 import { type LeaveDependencies, reasonToStay, stepDown } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
+import { SkippedPeers } from "./skipped-peers.ts";
 
 export interface CorruptionSettings {
   /** `--corrupt-check-time`; 0 disables the check. */
@@ -32,6 +34,8 @@ export interface CorruptionSettings {
 const scrubIntervalMs = 86_400_000;
 /** Delay before the first scrub. It is shorter than the interval, so that hosts that restart daily are scrubbed too. */
 const firstScrubDelayMs = 3_600_000;
+/** A check that could not compare a responding peer is repeated after at most this time. */
+const repeatCheckMs = 600_000;
 /** Interval between hash comparisons while a CORRUPT alarm blocks all writes. */
 const healIntervalMs = 2_000;
 /** A corrupt member that has to stay polls its peers less and less often, down to this interval. */
@@ -53,6 +57,7 @@ export interface CorruptionChecksOptions {
   readonly peers: PeerQueries;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly metrics: Pick<ServerMetrics, "skippedComparisons">;
   /** Stops the server, so that it halts or its data can be replaced. */
   readonly onFatal: (error: Error) => void;
   readonly server: {
@@ -66,6 +71,7 @@ export class CorruptionChecks {
   readonly learners: LearnerCheck;
   readonly #options: CorruptionChecksOptions;
   readonly #check: CheckDependencies;
+  readonly #skipped: SkippedPeers;
   readonly #timers = new Set<Timer>();
   /** Set if this member is a learner whose data differs from the voters'. */
   #divergence: Error | undefined;
@@ -78,23 +84,33 @@ export class CorruptionChecks {
     const { machine, peers, logger, settings, clock } = options;
     const { cluster } = machine;
     const log = logger.at("corruption");
+    const timeoutMs = requestTimeoutMs(settings);
+    const fetching = { cluster, peers, clock, timeoutMs, logger: log };
     this.#check = {
       localId: cluster.localId,
       logger: log,
-      timeoutMs: requestTimeoutMs(settings),
-      hashNow: () => machine.scheduler.toPromise(machine.storage.store.hashByRevision(0)),
+      timeoutMs,
+      revisions: () => machine.storage.store,
+      hashAt: (revision) => machine.scheduler.toPromise(machine.storage.store.hashByRevision(revision)),
       compactionHashes: () => machine.storage.hashes.latestFirst(),
       // A CORRUPT alarm would also stop the member that continues after a split brain.
-      fetchPeerHashes: async (revision) =>
-        options.log.witness?.hasSplitBrain ? [] : fetchPeerHashes({ cluster, peers, logger: log }, revision),
+      fetchPeerHashes: async (revision, effort) =>
+        options.log.witness?.hasSplitBrain ? [] : fetchPeerHashes(fetching, revision, effort),
       linearize: () => linearize(options.log),
       raiseAlarm: (id) => this.#raise(id),
     };
-    const comparing = { ...this.#check, peers, clock, revisions: () => machine.storage.store };
+    const comparing = { ...this.#check, peers, clock };
     this.learners = new LearnerCheck({
       compare: (peer) => compareWithPeer(comparing, peer),
       clock,
       logger: log,
+    });
+
+    this.#skipped = new SkippedPeers(() => options.metrics.skippedComparisons.inc());
+    logger.problems?.observe(() => {
+      // Only a member that still runs the checks can learn that they succeed again.
+      if (!options.log.isLeader && !this.#handlesAlarm) this.#skipped.clear();
+      return this.#skipped.faults();
     });
   }
 
@@ -108,8 +124,8 @@ export class CorruptionChecks {
     } catch (error) {
       if (!this.#replacesData) throw error;
 
-      const lostData = await checkAgainstMajority(this.#check);
-      throw lostData ?? error;
+      const comparison = await compareWithPeers(this.#check, "quick");
+      throw outvotedError(this.#check.localId, comparison) ?? error;
     }
   }
 
@@ -138,7 +154,8 @@ export class CorruptionChecks {
         interval: formatGoDuration(checkMs),
       });
       const firstMs = auto ? Math.min(checkMs, firstScrubDelayMs) : checkMs;
-      this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
+      const delayMs = () => (this.#skipped.hasAny ? Math.min(checkMs, repeatCheckMs) : checkMs);
+      this.#every(delayMs, async () => this.#skipped.record(await periodicCheck(this.#check)), { firstMs });
     }
 
     if (auto) this.#scheduleScrub();
@@ -161,7 +178,10 @@ export class CorruptionChecks {
    * corrupt members.
    */
   #scheduleScrub(): void {
-    this.#every(scrubIntervalMs, this.#check.hashNow, { isDue: () => true, firstMs: firstScrubDelayMs });
+    this.#every(scrubIntervalMs, () => this.#check.hashAt(0), {
+      isDue: () => true,
+      firstMs: firstScrubDelayMs,
+    });
   }
 
   /** Only data from before this start is replaced. If a fresh copy differs too, another one would not help. */
@@ -215,8 +235,10 @@ export class CorruptionChecks {
     const ownCause = this.#ownCause;
     let cause = ownCause;
     if (cause === undefined && this.#handlesAlarm && !corruption.blocking) {
-      const disarmAlarm = () => this.#disarm();
-      cause = await heal({ check: this.#check, isLeader: () => log.isLeader, disarmAlarm });
+      const comparison = await compareWithPeers(this.#check, "thorough");
+      this.#skipped.record(comparison);
+      if (isUnanimous(comparison) && log.isLeader) this.#disarm();
+      cause = outvotedError(this.#check.localId, comparison);
     }
 
     if (cause !== undefined || corruption.blocking) await stepDown(leaving);
@@ -262,14 +284,12 @@ export class CorruptionChecks {
    * first run.
    */
   #every(
-    ms: number,
+    ms: number | (() => number),
     check: () => Promise<unknown>,
-    {
-      isDue = () => this.#options.log.isLeader,
-      firstMs = ms,
-    }: { isDue?: () => boolean; firstMs?: number } = {},
+    { isDue = () => this.#options.log.isLeader, firstMs }: { isDue?: () => boolean; firstMs?: number } = {},
   ): void {
-    const timer = this.#options.clock.after(firstMs, () => {
+    const delayMs = firstMs ?? (typeof ms === "number" ? ms : ms());
+    const timer = this.#options.clock.after(delayMs, () => {
       this.#timers.delete(timer);
       void this.#attempt(check, isDue).then(() => {
         if (!this.#stopped) this.#every(ms, check, { isDue });

@@ -7,7 +7,8 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields } from "../../lib/logger.ts";
 import { formatId } from "../../state/membership/member.ts";
 import type { RevisionHash } from "../../state/mvcc/types.ts";
-import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
+import { type ComparedPeer, type Comparison, compareWithPeers } from "./compare-with-peer.ts";
+import type { CheckDependencies } from "./peer-hashes.ts";
 
 /** etcd's log messages for peers that could not be compared. */
 const skipped: Readonly<Partial<Record<ErrorReason, string>>> = {
@@ -27,28 +28,24 @@ export async function initialCheck(deps: CheckDependencies): Promise<void> {
     "local-member-id": id,
     timeout: formatGoDuration(timeoutMs),
   });
-  let local: RevisionHash;
+  let comparison: Comparison;
   try {
-    local = await deps.hashNow();
+    comparison = await compareWithPeers(deps, "quick");
   } catch (cause) {
     // `CorruptionPolicy` has been notified, and decides whether the member serves.
     if (isCorruption(cause)) return;
     throw new BootstrapError(`${id} failed to fetch hash (${(cause as Error).message})`);
   }
   let differing = 0;
-  for (const result of await deps.fetchPeerHashes(local.hashRevision)) {
-    if (differs(deps, local, result)) differing++;
+  for (const result of comparison.peers) {
+    if (differs(deps, comparison.own, result)) differing++;
   }
   if (differing > 0) throw new BootstrapError(`${id} found data inconsistency with peers`);
   logger.info("initial corruption checking passed; no corruption", { "local-member-id": id });
 }
 
-function differs(
-  { localId, logger }: CheckDependencies,
-  local: RevisionHash,
-  result: PeerHashResult,
-): boolean {
-  const { member, hash: remote, error } = result;
+function differs({ localId, logger }: CheckDependencies, local: RevisionHash, peer: ComparedPeer): boolean {
+  const { member, hash: remote, error, result } = peer;
   const fields: LogFields = {
     "local-member-id": formatId(localId),
     "local-member-revision": local.hashRevision,
@@ -63,17 +60,19 @@ function differs(
     if (warning !== undefined) logger.warn(warning, { ...fields, error: message });
     return false;
   }
-  if (remote.hash === local.hash) return false;
+  if (result === "equal") return false;
   const both: LogFields = {
     ...fields,
     "remote-peer-revision": remote.revision,
     "remote-peer-compact-revision": remote.compactRevision,
     "remote-peer-hash": remote.hash,
   };
-  if (remote.compactRevision === local.compactRevision) {
+  if (result === "differs") {
     logger.warn("found different hash values from remote peer", both);
     return true;
   }
-  logger.warn("found different compact revision values from remote peer", both);
+  if (remote.compactRevision !== local.compactRevision) {
+    logger.warn("found different compact revision values from remote peer", both);
+  }
   return false;
 }

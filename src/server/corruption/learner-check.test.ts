@@ -28,7 +28,7 @@ describe("the comparison with a peer", () => {
     const deps = {
       clock,
       timeoutMs: 7_000,
-      hashNow: async () => local as RevisionHash,
+      hashAt: async () => local as RevisionHash,
       linearize: async () => {},
       revisions: () => local,
       peers: { hashKv: async (_: Member, url: string, at: number) => ({ ...local, ...respond(at, url) }) },

@@ -1,6 +1,8 @@
 /** The dependencies of the cross-member corruption checks, and the fetching of peers' hashes. */
 
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { toError } from "../../lib/caught.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -18,50 +20,74 @@ export interface PeerHashResult {
 }
 
 export interface PeerHashesOptions {
-  readonly cluster: Cluster;
   readonly peers: Pick<Peers, "hashKv">;
-  readonly logger: Logger;
+  readonly clock: Pick<Clock, "after" | "monotonicMs">;
+  /** How long a thorough request waits for a peer that lags. */
+  readonly timeoutMs: number;
 }
+
+/** A "quick" request has the usual timeout. A "thorough" one waits for a peer that lags, or that has much data to hash. */
+export type Effort = "quick" | "thorough";
+
+/** A hash reads all data. With the usual timeout, a large store on a slow disk could never be compared. */
+const hashTimeoutMs = 3_600_000;
+const firstRetryMs = 20;
 
 /** Fetches the hash at `revision` from all peers; 0 means each peer's current revision. Never rejects. */
-export function fetchPeerHashes(options: PeerHashesOptions, revision: number): Promise<PeerHashResult[]> {
-  const { cluster } = options;
-  const others = cluster
-    .members()
-    .filter(({ id, peerUrls }) => id !== cluster.localId && peerUrls.length > 0);
-  return Promise.all(others.map((member) => fetchPeerHash(options, member, revision)));
-}
-
-function fetchPeerHash(
-  options: PeerHashesOptions,
-  member: Member,
+export function fetchPeerHashes(
+  options: PeerHashesOptions & { readonly cluster: Cluster; readonly logger: Logger },
   revision: number,
-): Promise<PeerHashResult> {
-  const { cluster, peers, logger } = options;
+  effort: Effort,
+): Promise<PeerHashResult[]> {
+  const { cluster, logger } = options;
+  const fetchOrLog = async (member: Member): Promise<PeerHashResult> => {
+    const result = await fetchPeerHash(options, member, revision, effort);
+    if (result.error === undefined) return result;
 
-  return fetchAtAnyUrl(peers, { member, revision }, (error, url) => {
     logger.warn("failed hash kv request", {
       "local-member-id": formatId(cluster.localId),
       "requested-revision": revision,
-      "remote-peer-endpoint": url,
-      error: error.message,
+      "remote-peer-endpoint": member.peerUrls.join(),
+      error: result.error.message,
     });
-    return "next URL";
-  });
+    return result;
+  };
+
+  const others = cluster
+    .members()
+    .filter(({ id, peerUrls }) => id !== cluster.localId && peerUrls.length > 0);
+  return Promise.all(others.map(fetchOrLog));
 }
 
-interface HashRequest {
-  readonly member: Member;
-  readonly revision: number;
-  /** Default: that of `Peers.hashKv`. */
-  readonly timeoutMs?: number;
+/** Never rejects. */
+export async function fetchPeerHash(
+  { peers, clock, timeoutMs }: PeerHashesOptions,
+  member: Member,
+  revision: number,
+  effort: Effort,
+): Promise<PeerHashResult> {
+  if (effort === "quick") return fetchAtAnyUrl(peers, member, revision);
+
+  // While clients write, a peer is always slightly behind.
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  for (let delayMs = firstRetryMs; ; delayMs *= 2) {
+    const result = await fetchAtAnyUrl(peers, member, revision, hashTimeoutMs);
+    const mayCatchUp = hasReason(result.error, "futureRev") && clock.monotonicMs() < deadlineMs;
+    if (!mayCatchUp) return result;
+
+    await new Promise<void>((resolve) => clock.after(delayMs, resolve));
+  }
 }
 
-/** Requests a hash at each peer URL of the member, until one responds or `onError` stops that. Never rejects. */
-export async function fetchAtAnyUrl(
+/** Whether the peer has responded, with a hash or with the reason why it has none at that revision. */
+export const hasResponded = ({ hash, error }: Omit<PeerHashResult, "member">): boolean =>
+  hash !== undefined || hasReason(error, "futureRev", "compacted");
+
+async function fetchAtAnyUrl(
   peers: PeerHashesOptions["peers"],
-  { member, revision, timeoutMs }: HashRequest,
-  onError: (error: Error, url: string) => "next URL" | "stop",
+  member: Member,
+  revision: number,
+  timeoutMs?: number,
 ): Promise<PeerHashResult> {
   let error: Error | undefined;
 
@@ -71,8 +97,8 @@ export async function fetchAtAnyUrl(
       return { member, hash, error: undefined };
     } catch (cause) {
       error = toError(cause);
-      const next = onError(error, url);
-      if (next === "stop") break;
+      // A response is the same at all URLs.
+      if (hasResponded({ hash: undefined, error })) break;
     }
   }
   return { member, hash: undefined, error };
@@ -84,11 +110,12 @@ export interface CheckDependencies {
   readonly logger: Logger;
   /** Timeout of a request to a peer. */
   readonly timeoutMs: number;
-  /** Hashes the local data at the current revision. */
-  readonly hashNow: () => Promise<RevisionHash>;
+  readonly revisions: () => { readonly revision: number; readonly compactRevision: number };
+  /** Hashes the local data up to `revision`; 0 means the current one. */
+  readonly hashAt: (revision: number) => Promise<RevisionHash>;
   /** Hashes of the most recent local compactions, latest first. */
   readonly compactionHashes: () => readonly CompactionHash[];
-  readonly fetchPeerHashes: (revision: number) => Promise<readonly PeerHashResult[]>;
+  readonly fetchPeerHashes: (revision: number, effort: Effort) => Promise<readonly PeerHashResult[]>;
   /** Resolves when this member has applied everything that was committed at the time of the call. */
   readonly linearize: () => Promise<void>;
   /** Proposes a CORRUPT alarm for a member, or for `noMember` if the corrupt member cannot be identified. */

@@ -2,18 +2,19 @@
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../state/membership/member.ts";
 import type { RevisionHash } from "../../state/mvcc/types.ts";
-import { compareHashes } from "./compare-hashes.ts";
+import { findMajority } from "./compare-hashes.ts";
+import { type ComparedPeer, type Comparison, compareWithPeers } from "./compare-with-peer.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
-/** Raises at most one alarm. Rejects if the local data cannot be read or no quorum responds. */
-export async function periodicCheck(deps: CheckDependencies): Promise<void> {
+/** Raises at most one alarm, and returns the comparison. Rejects if the local data cannot be read or no quorum responds. */
+export async function periodicCheck(deps: CheckDependencies): Promise<Comparison> {
   const { logger } = deps;
-  const before = await deps.hashNow();
-  const results = await deps.fetchPeerHashes(before.hashRevision);
+  const comparison = await compareWithPeers(deps, "thorough");
+  const { own: before, peers } = comparison;
 
   // After this, the leader has applied everything that the followers had, provided that they share one log.
   await deps.linearize();
-  const after = await deps.hashNow();
+  const after = await deps.hashAt(0);
 
   let alarmed = false;
   const alarm = (id: MemberId) => {
@@ -35,17 +36,19 @@ export async function periodicCheck(deps: CheckDependencies): Promise<void> {
     alarm(deps.localId);
   }
 
-  const responded = results.filter(({ hash }) => hash !== undefined);
+  const responded = peers.filter(({ hash }) => hash !== undefined);
   for (const result of responded) {
     if (isAhead(deps, result, after)) alarm(result.member.id);
   }
 
   // etcd's leader assumes that its own data is correct. An operator who replaces the member it blames could
   // lose the last intact copy.
-  for (const id of compareHashes(deps.localId, before, results).corrupt) alarm(id);
+  for (const id of findMajority(deps.localId, comparison).corrupt) alarm(id);
 
   for (const result of responded) warnOnMismatch(deps, result, before, after);
-  logger.info("finished peer corruption check", { "number-of-peers-checked": responded.length });
+  const checked = peers.filter(({ result }) => result !== "unknown");
+  logger.info("finished peer corruption check", { "number-of-peers-checked": checked.length });
+  return comparison;
 }
 
 /** A follower cannot be ahead of the committed log. */
@@ -78,11 +81,11 @@ function isAhead(
 
 function warnOnMismatch(
   { logger }: CheckDependencies,
-  { member, hash: remote }: PeerHashResult,
+  { member, hash: remote, result }: ComparedPeer,
   before: RevisionHash,
   after: RevisionHash,
 ): void {
-  if (remote?.compactRevision !== before.compactRevision || remote.hash === before.hash) return;
+  if (remote === undefined || result !== "differs") return;
   logger.warn("same compact revision then hashes must match", {
     "leader-compact-revision": after.compactRevision,
     "leader-hash": before.hash,

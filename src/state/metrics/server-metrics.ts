@@ -16,6 +16,10 @@ export function createServerMetrics(metrics: Metrics) {
     ...createCounts(metrics),
     ...createHistograms(metrics),
     ...createRequestDurations(metrics),
+    skippedComparisons: metrics.counter(
+      "etclite_hash_comparisons_skipped_total",
+      "Times an integrity check could not compare this member's hash with a peer's.",
+    ),
     walLosses: metrics.counter(
       "etclite_wal_losses_total",
       "Times this member found that its disk had lost the end of its WAL.",
