@@ -61,6 +61,32 @@ for (const [name, keyOf] of Object.entries(shapes)) {
   });
 }
 
+it("bounds what a key reads of another one by its own length, and keeps their order", async () => {
+  const start = "k".repeat(300);
+  // These end or differ just before, at and after the end of each tail of the first.
+  const lengths = [4351, 4352, 4353, 4384, 4385, 74_527, 74_528, 74_529, 500_000];
+  const keys = [
+    start.padEnd(1_000_000, "m"),
+    ...lengths.flatMap((length) => ["", "a", "z"].map((end) => start.padEnd(length, "m") + end)),
+    `${start}/short`,
+  ];
+  const { dir, store, history } = await storeWith(keys);
+  assert.ok(keysIn(store).join() === keys.toSorted().join());
+
+  for (const key of keys.slice(0, -1)) history.delete(key);
+  history.put("other").compactTo(history.revision);
+  await store.write(history.memtable());
+  await store.compact(rev(history.revision));
+  assert.deepEqual(keysIn(store), [`${start}/short`, "other"]);
+  await store.close();
+  assert.deepEqual((await checkOnce(dir)).problems, []);
+
+  const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: true });
+  const { bytes } = db.prepare<{ bytes: number }>("SELECT sum(length(key)) AS bytes FROM tail").get()!;
+  db.close();
+  assert.ok(bytes <= 16 * 300, `${bytes} bytes of tails remain for a key of 306 bytes`);
+});
+
 for (const sql of [
   "UPDATE tail SET key = zeroblob(length(key)) WHERE seq = 2",
   "DELETE FROM tail WHERE seq = 2",

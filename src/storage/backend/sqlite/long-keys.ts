@@ -4,7 +4,7 @@
  *
  *   stored key = the first 256 bytes, then any number of (code, up to 32 bytes)
  *
- * The bytes before a code are a stem. The first key that continued a stem left its remainder in the table `tail`. A code
+ * The bytes before a code are a stem. The first key that continued a stem left its next bytes in the table `tail`. A code
  * stands for the bytes that a key has in common with that tail: it is their number, or the complement of their number if
  * the key sorts after the tail. Below a tail, more common bytes make a key greater, and above it they make it smaller.
  */
@@ -23,6 +23,13 @@ const codeBytes = 4;
 /** The bytes of the key that follow a code. */
 const literalBytes = 32;
 const levelBytes = codeBytes + literalBytes;
+/**
+ * A tail has at most this many times the bytes of the key before it. Every key that continues a stem reads the whole tail, so
+ * this bounds that cost by the key's own length.
+ */
+const tailFactorMax = 16;
+/** Separates the numbers of the tails that one key adds. It is above every seq. */
+const tailNumberStep = 2 ** 48;
 
 /** A verified row of `stem`, with its unverified row of `tail`. */
 interface StemRow extends KeyPartRow {
@@ -65,17 +72,17 @@ export class KeyCodec {
     return isKnown ? stored : undefined;
   }
 
-  /** Like `encode`. Calls `onNewStem` at most once, with what must be added before the result can be decoded. */
+  /** Like `encode`. Calls `onNewStem` with each stem and tail that must be added before the result can be decoded. */
   encodeBytes(key: Uint8Array, onNewStem?: (stem: Uint8Array, tail: Uint8Array) => void): Uint8Array {
     if (key.length <= plainKeyBytesMax) return key;
 
     let stored = key.subarray(0, plainKeyBytesMax);
     let rest = key.subarray(plainKeyBytesMax);
     while (rest.length > 0) {
-      const tail = this.#tailOf(stored);
+      let tail = this.#tailOf(stored);
       if (tail === undefined) {
-        onNewStem?.(stored, rest);
-        return concatBytes([stored, codeOf(rest.length, false)]);
+        tail = rest.subarray(0, tailFactorMax * (key.length - rest.length));
+        onNewStem?.(stored, tail);
       }
 
       const common = commonLength(rest, tail);
@@ -162,11 +169,13 @@ export class StemWriter {
     this.#deleteTail = db.prepare("DELETE FROM tail WHERE seq = +?");
   }
 
-  /** Returns the stored key for a new version. `seq` numbers a new tail, and must never have been passed before. */
+  /** Returns the stored key for a new version. `seq` numbers its new tails, and must never have been passed before. */
   store(key: Uint8Array, seq: number): Uint8Array {
+    let number = seq;
     return this.codec.encodeBytes(key, (stem, tail) => {
-      this.#insertStem.run(stem, seq, keyPartChecksum(stem, seq));
-      this.#insertTail.run(tail, seq, keyPartChecksum(tail, seq));
+      this.#insertStem.run(stem, number, keyPartChecksum(stem, number));
+      this.#insertTail.run(tail, number, keyPartChecksum(tail, number));
+      number += tailNumberStep;
     });
   }
 

@@ -7,7 +7,7 @@
  * leased     keys attached to a lease. A table, because index rows have no checksum.
  * milestone  the lineage of every 8th version of a key, so that historical reads need not follow links in `log`.
  * stem       the start of the stored form of long keys, and the number of its row in `tail` (long-keys.ts).
- * tail       the remainder of the first key that had a stem. It is not part of an index, so no search reads it.
+ * tail       the next bytes of the first key that had a stem. It is not part of an index, so no search reads it.
  * meta       the durable rows of other modules.
  * state      one row: the position, written in the same transaction as the data.
  *
