@@ -39,6 +39,7 @@ export const runtimeDependent: readonly string[] = [
   "src/server/datadir/open-data",
   "src/storage/backend/sqlite/corruption.test",
   "src/storage/backend/sqlite/crash",
+  "src/storage/backend/sqlite/rebuild-rows",
   "src/storage/backend/sqlite/sqlite-backend",
   "src/storage/backend/sqlite/transient-reads",
   "src/storage/backend/sqlite/value-file",

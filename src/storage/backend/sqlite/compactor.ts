@@ -15,6 +15,7 @@
  */
 
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import { KeyTable } from "./key-tables.ts";
 import { LogTable } from "./log-table.ts";
 import { StemWriter } from "./long-keys.ts";
 import { isMilestone, type KeyColumns, type LogColumns } from "./schema.ts";
@@ -68,7 +69,7 @@ export class Compactor {
   readonly #values: ValueWriter;
   #round: Round | undefined;
   readonly #select: SqliteStatement<LogColumns>;
-  readonly #selectTombstone: SqliteStatement<KeyColumns>;
+  readonly #tombstones: KeyTable;
   readonly #deleteLog: SqliteStatement;
   readonly #deleteTombstone: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
@@ -81,7 +82,7 @@ export class Compactor {
     this.#log = new LogTable(db, file);
     this.#stems = new StemWriter(db, file);
     this.#select = db.prepare("SELECT * FROM log WHERE seq = +?");
-    this.#selectTombstone = db.prepare("SELECT * FROM tombstone WHERE key = +?");
+    this.#tombstones = new KeyTable(db, file, "tombstone");
     this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
     this.#deleteTombstone = db.prepare("DELETE FROM tombstone WHERE key = +?");
     this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
@@ -162,7 +163,7 @@ export class Compactor {
       const row = intactLogRow(columns);
       if (row === undefined) {
         // Corruption in an obsolete version is harmless, but its key cannot be trusted.
-        this.#removeTombstone(this.#allTombstones.iterate(), seq);
+        this.#removeTombstoneOf(seq);
         this.#deleteMilestoneOf.run(seq);
         continue;
       }
@@ -170,7 +171,9 @@ export class Compactor {
       this.#values.free(row);
       if (row.version === 0) {
         const key = row.storedKey();
-        this.#removeTombstone(this.#selectTombstone.all(key), seq);
+        // A corrupt row must be rebuilt first. If it outlived the others, it would be the neighbor of every absent key.
+        const tombstone = this.#tombstones.get(key) ?? this.#tombstones.verifyAround(key);
+        if (tombstone?.seq === seq) this.#deleteTombstone.run(key);
         this.#stems.release(key);
       }
       if (isMilestone(row.chain)) this.#deleteMilestone.run(row.storedKey(), seq);
@@ -178,10 +181,10 @@ export class Compactor {
     return removed;
   }
 
-  /** Deletes the candidate that refers to row `seq` of `log`, if any. A corrupt one stays, because it may refer to a later row. */
-  #removeTombstone(candidates: Iterable<KeyColumns>, seq: number): void {
+  /** Deletes the tombstone that refers to row `seq` of `log`, if any. A corrupt one stays, because it may refer to a later row. */
+  #removeTombstoneOf(seq: number): void {
     let key: Uint8Array | undefined;
-    for (const columns of candidates) {
+    for (const columns of this.#allTombstones.iterate()) {
       if (intactKeyRow(columns, "tombstone")?.seq === seq) key = columns.key;
     }
     if (key !== undefined) this.#deleteTombstone.run(key);

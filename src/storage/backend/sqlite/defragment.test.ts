@@ -8,7 +8,6 @@ import type { Revision } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
-import { BackendCorruptError } from "../errors.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { checkStore } from "./check.ts";
@@ -104,7 +103,7 @@ it("fails early while a reader blocks checkpoints", async () => {
   await store.close();
 });
 
-it("does not move a corrupt key to where reads would miss it", async () => {
+it("rebuilds a corrupt key, instead of moving it to where reads would miss it", async () => {
   const dir = newDir();
   let store = await openLocally(dir);
   const history = new HistoryBuilder();
@@ -119,9 +118,11 @@ it("does not move a corrupt key to where reads would miss it", async () => {
   }
   writeFileSync(store.file, bytes);
   store = await openLocally(dir);
-  await assert.rejects(store.defragment(), /row of cur, key "key 2501"/);
-  assert.throws(() => store.latestMetadata("key 1500"), BackendCorruptError);
+  await store.defragment();
+  assert.equal(store.latestMetadata("key 1500")?.version, 1);
+  assert.equal(store.latestMetadata("key 2501"), undefined);
   await store.close();
+  assert.deepEqual((await checkStore(dir)).problems, []);
 });
 
 it("keeps both files together within the quota when the size of the values changes", {

@@ -1,22 +1,35 @@
 /** Dispatches worker requests to the writer. */
+import { BackendCorruptError } from "../errors.ts";
 import { isCorrupt } from "./failures.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";
 import type { SqliteWriter } from "./writer.ts";
 
 export function statusOf(writer: SqliteWriter): WriterStatus {
-  return { state: writer.state, durable: writer.durable, sizes: writer.sizes() };
+  return {
+    state: writer.state,
+    durable: writer.durable,
+    sizes: writer.sizes(),
+    rebuiltRows: writer.rebuiltRows,
+  };
 }
 
-/** A request that encounters corruption has no effect, and is repeated once in case a single read was bad. */
+/**
+ * A request that encounters corruption has no effect. It is repeated once in case a single read was bad, and again whenever the
+ * corrupt row could be rebuilt.
+ */
 export function handleRequest(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
-  for (let isLast = false; ; isLast = true) {
+  for (let isRepeated = false; ; isRepeated = true) {
     try {
       return dispatch(writer, request);
     } catch (error) {
       if (!isCorrupt(error) || request.kind === "close") throw error;
       writer.dropCache();
+
       // A failed defragmentation starts over, so its next slice would not reach the same row.
-      if (isLast || request.kind === "defragment") throw error;
+      if (!isRepeated && request.kind !== "defragment") continue;
+
+      const isRebuilt = error instanceof BackendCorruptError && writer.rebuild(error.location);
+      if (!isRebuilt) throw error;
     }
   }
 }
@@ -42,6 +55,9 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
     }
     case "defragment":
       done = writer.defragment(request.budgetMs, request.erases);
+      break;
+    case "rebuild":
+      writer.rebuild(request.location);
       break;
     case "checkpoint":
       writer.checkpoint();

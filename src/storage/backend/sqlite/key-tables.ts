@@ -7,7 +7,7 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { type LeaseId, noLease } from "../../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
-import { BackendCorruptError } from "../errors.ts";
+import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { leasedChecksum } from "./checksums.ts";
 import type { RecordFields } from "./key-metadata.ts";
 import { leaseBytes, tombstoneFields } from "./key-metadata.ts";
@@ -15,7 +15,7 @@ import type { Lineage } from "./lineage.ts";
 import type { ReadTimer } from "./read-timer.ts";
 import { decodeRecords, encodeKeyedRecord, type Row } from "./record.ts";
 import { type KeyColumns, type KeyTableName, tableOf } from "./schema.ts";
-import { intactKeyRow, keyName, outOfOrder, verifyKeyRow } from "./verify-row.ts";
+import { keyName, outOfOrder, verifyKeyRow } from "./verify-row.ts";
 
 /** The stored keys [from, to). An undefined `to` means no upper bound. */
 export interface StoredSpan {
@@ -61,8 +61,8 @@ export class KeyTable {
     this.#file = file;
     this.#get = db.prepare(`SELECT record FROM ${name} WHERE key = +?`);
     this.#neighbors =
-      db.prepare(`SELECT * FROM (SELECT * FROM ${name} WHERE key < +? ORDER BY key DESC LIMIT 1)
-      UNION ALL SELECT * FROM (SELECT * FROM ${name} WHERE key >= +? ORDER BY key LIMIT 1)`);
+      db.prepare(`SELECT * FROM (SELECT * FROM ${name} WHERE key < +? ORDER BY key DESC LIMIT 2)
+      UNION ALL SELECT * FROM (SELECT * FROM ${name} WHERE key >= +? ORDER BY key LIMIT 2)`);
   }
 
   /** Returns the key's row. Its absence is not verified. */
@@ -72,27 +72,39 @@ export class KeyTable {
   }
 
   /**
-   * Verifies the last row before `key` and the first row from `key` on, because a search that a corrupt key has
-   * misdirected ends next to that key. Returns the row of `key`, if there is one.
+   * Verifies the rows on both sides of `key`, because a search that a corrupt row has misdirected ends next to that row.
+   * Returns the row of `key`, if there is one.
    */
   verifyAround(key: Uint8Array): Row | undefined {
-    let found: Row | undefined;
-    for (const columns of this.#neighbors.all(key, key)) {
-      const row = verifyKeyRow(columns, this.#file, this.#name);
-      found = Buffer.compare(columns.key, key) === 0 ? row : undefined;
-    }
-    return found;
+    const next = this.#verifiedFrom(key);
+    return next?.key === toBinaryKey(key) ? next : undefined;
   }
 
   /** Returns the first key from `key` on, or null if there is none. Returns `key` if corruption prevents the search. */
   firstKeyFrom(key: Uint8Array): BinaryKey | null {
-    const rows = this.#neighbors.all(key, key);
-    const areIntact = rows.every((columns) => intactKeyRow(columns, this.#name));
-    if (!areIntact) return toBinaryKey(key);
+    const found = unlessCorrupt(() => this.#verifiedFrom(key)?.key ?? null);
+    return found === undefined ? toBinaryKey(key) : found;
+  }
 
-    const last = rows.at(-1);
-    if (last === undefined || Buffer.compare(last.key, key) < 0) return null;
-    return toBinaryKey(last.key);
+  /**
+   * Returns the first row from `key` on. It verifies two rows on each side, because a corrupt cell pointer can lead to an intact
+   * row, which only its order relative to the next one reveals.
+   */
+  #verifiedFrom(key: Uint8Array): Row | undefined {
+    const wanted = toBinaryKey(key);
+    const before: Row[] = [];
+    const after: Row[] = [];
+    for (const columns of this.#neighbors.all(key, key)) {
+      const row = verifyKeyRow(columns, this.#file, this.#name);
+      const isBefore = row.key < wanted;
+      const side = isBefore ? before : after;
+      this.#verifyOrder(side.at(-1), row, isBefore);
+
+      const isMisplaced = side.length === 2 || (isBefore && after.length > 0);
+      if (isMisplaced) throw outOfOrder(this.#file, this.#name, columns.key);
+      side.push(row);
+    }
+    return after[0];
   }
 
   /**

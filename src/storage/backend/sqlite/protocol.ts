@@ -24,6 +24,8 @@ export type Request =
   /** Prefetches the rows of `log` after `seq`. */
   | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
+  /** Rebuilds the row that a BackendCorruptError names, if that is possible. */
+  | { readonly kind: "rebuild"; readonly location: string }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
@@ -40,6 +42,8 @@ export interface WriterStatus {
   readonly state: State;
   readonly durable: State;
   readonly sizes: BackendSizes;
+  /** The number of corrupt rows that were rebuilt since the store was opened. */
+  readonly rebuiltRows: number;
 }
 
 /** Sent between replies when a reader starts or stops blocking checkpoints. */

@@ -340,6 +340,28 @@ export function hasCrcOf(
   return sameBytes(expected, record.subarray(-crcBytes));
 }
 
+/** How much shorter the head of a record is if its stored value is shorter: the varint of its length, and the head CRC. */
+const headBytesSpread = 8;
+
+/**
+ * Returns a record of `log` as it was before its key or fields became corrupt, given the same version's row in `cur` or `tombstone`.
+ * Returns undefined unless the last CRC confirms the stored value. The next call of `encodeRecord` overwrites the result.
+ */
+export function recoverRecord(corrupt: Uint8Array, copy: Row): Uint8Array | undefined {
+  const key = copy.storedKey();
+  const fields = fieldsOf(copy, { older: copy.older.slice(0, 1) });
+  if (copy.valueBytes === 0) return encodeRecord(key, fields);
+
+  // The length of a reference is unknown. The value ends at one of these offsets, because the size of its length varies.
+  const headBytesMax = encodeRecord(key, fields, corrupt).length - corrupt.length;
+  const firstEnd = Math.max(0, corrupt.length - headBytesMax);
+  for (let end = firstEnd; end <= firstEnd + headBytesSpread; end++) {
+    const storedValue = corrupt.subarray(0, end);
+    if (hasCrcOf(corrupt, key, fields, storedValue)) return encodeRecord(key, fields, storedValue);
+  }
+  return undefined;
+}
+
 /** Returns the fields as a plain object, with `changes` applied. */
 export function fieldsOf(row: RecordFields, changes: Partial<RecordFields> = {}): RecordFields {
   const { modRevision, sub, createRevision, version, lease, valueBytes, seq, chain, older } = row;

@@ -20,7 +20,7 @@ import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { versionFrom } from "./key-metadata.ts";
 import { KeyCodec } from "./long-keys.ts";
-import { decodeRecord, encodeRecord, fieldsOf, hasCrcOf, type Row, unverifiedKeyOf } from "./record.ts";
+import { decodeRecord, hasCrcOf, type Row, recoverRecord, unverifiedKeyOf } from "./record.ts";
 import {
   fileName,
   headTableNames,
@@ -38,8 +38,6 @@ const memtableBytes = 4 * 1024 * 1024;
 const rowOverheadBytes = 100;
 /** Maximum number of keys listed for unidentified rows. */
 const keysListedMax = 100;
-/** How much shorter the head of a record is if its stored value is shorter: the varint of its length, and the head CRC. */
-const headBytesSpread = 8;
 
 export interface SalvageOptions {
   /** The buckets to copy. */
@@ -285,25 +283,11 @@ export class Salvage {
     for (const row of replacements.slice(next)) yield this.#recover(row);
   }
 
-  /**
-   * Recovers the value of a `log` row whose metadata is corrupt. The value is intact if the record's last CRC is valid
-   * with the metadata from `cur`.
-   */
+  /** Recovers the value of a `log` row whose metadata is corrupt. */
   #recover(row: Row): { row: Row; value: Uint8Array | undefined } {
-    const record = this.#recordAt(row.seq);
-    if (record === undefined) return { row, value: undefined };
-
-    const key = row.storedKey();
-    const fields = fieldsOf(row, { older: row.older.slice(0, 1) });
-    // The length of a reference is unknown. The value ends at one of these offsets, because the size of its length varies.
-    const headBytesMax = encodeRecord(key, fields, record).length - record.length;
-    const firstEnd = Math.max(0, record.length - headBytesMax);
-    for (let end = firstEnd; end <= firstEnd + headBytesSpread; end++) {
-      const storedValue = record.subarray(0, end);
-      if (!hasCrcOf(record, key, fields, storedValue)) continue;
-      return { row, value: this.#intactValue(decodeRecord(encodeRecord(key, fields, storedValue))!) };
-    }
-    return { row, value: undefined };
+    const corrupt = this.#recordAt(row.seq);
+    const record = corrupt && recoverRecord(corrupt, row);
+    return { row, value: record && this.#intactValue(decodeRecord(record)!) };
   }
 
   #intactValue(row: Row): Uint8Array | undefined {

@@ -50,6 +50,7 @@ import type { CheckpointNotice, Request } from "./protocol.ts";
 import { LogPrefetcher } from "./read-ahead.ts";
 import { ReadTimer, type ReadTimerOptions } from "./read-timer.ts";
 import { ReadTransaction } from "./read-transaction.ts";
+import { hasSecondCopy } from "./rebuild-rows.ts";
 import { ScanReader } from "./scan.ts";
 import { fileName } from "./schema.ts";
 import { toPosition } from "./state.ts";
@@ -90,7 +91,7 @@ export interface SqliteBackendOptions {
   readonly diskReads?: ReadTimerOptions["diskReads"];
   /** With `clock`: how much of the store is loaded into the page cache once reads wait for the disk. Default 0. */
   readonly warmBytesMax?: number;
-  /** Receives the reports of blocked checkpoints. */
+  /** Receives the reports of blocked checkpoints and rebuilt rows. */
   readonly logger?: Logger;
 }
 
@@ -189,6 +190,9 @@ export class SqliteBackend implements Backend {
    */
   #isBulkLoad: boolean;
   #closed = false;
+  readonly #logger: Logger | undefined;
+  /** The rebuilt rows that have been logged. */
+  #rebuiltRows = 0;
   /** Serializes compactions and the scan for the Bloom filter. */
   #background: Promise<unknown> = Promise.resolve();
   /** Serializes defragmentations. They can take minutes, so compactions do not wait for them. */
@@ -202,6 +206,7 @@ export class SqliteBackend implements Backend {
     journal?: CorruptionJournal,
   ) {
     this.#isBulkLoad = options.isBulkLoad ?? false;
+    this.#logger = options.logger;
     this.corruptionJournal = journal;
     this.#keys = new KnownKeys(options.missesBeforeFilter);
     const { state, durable } = client.status;
@@ -478,6 +483,7 @@ export class SqliteBackend implements Backend {
       return this.#readOnce(read);
     } catch (error) {
       throw this.#report(error, async () => {
+        await this.#rebuild(error as BackendCorruptError);
         try {
           this.#readOnce(read);
         } catch (again) {
@@ -487,6 +493,13 @@ export class SqliteBackend implements Backend {
         }
       });
     }
+  }
+
+  async #rebuild({ location }: BackendCorruptError): Promise<void> {
+    if (this.#closed || !hasSecondCopy(location)) return;
+    await this.#request({ kind: "rebuild", location });
+    this.#transaction.end();
+    this.#catchUp();
   }
 
   #readOnce<T>(read: () => T): T {
@@ -528,7 +541,13 @@ export class SqliteBackend implements Backend {
   }
 
   #catchUp(): void {
-    const { state, durable } = this.#client.status;
+    const { state, durable, rebuiltRows } = this.#client.status;
+    if (rebuiltRows > this.#rebuiltRows) {
+      const fields = { path: this.file, rows: rebuiltRows - this.#rebuiltRows, remedy: "check the disk" };
+      this.#logger?.warn("rebuilt corrupt rows of the database; no data was lost", fields);
+      this.#rebuiltRows = rebuiltRows;
+    }
+
     this.#horizon.written(state);
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);

@@ -24,6 +24,7 @@ import { MemtableReader } from "./memtable-buffer.ts";
 import { MetaWriter } from "./meta-writer.ts";
 import { PageFile } from "./page-file.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
+import { hasSecondCopy, RowRebuilder } from "./rebuild-rows.ts";
 import { repackWindows } from "./repack.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
@@ -57,6 +58,9 @@ const walFraction = 1 / 8;
 const smallWalBytes = 256 * 1024;
 
 type CheckpointMode = "RESTART" | "TRUNCATE";
+
+/** With this many rows that cannot be rebuilt, the store needs a repair, and further attempts would only delay writes. */
+const lostRowsMax = 16;
 
 export class SqliteWriter {
   readonly file: string;
@@ -93,6 +97,9 @@ export class SqliteWriter {
   /** Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting error. */
   #isCheckpointOwed = false;
   #sizes: BackendSizes | undefined;
+  #rebuiltRows = 0;
+  /** The corrupt rows that `rebuild` has failed to replace. Each attempt reads the entire store. */
+  readonly #lostRows = new Set<string>();
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
 
@@ -107,6 +114,8 @@ export class SqliteWriter {
       this.#durable = this.#state;
       this.#pageSize = Number(pragmaValue(db, "page_size"));
       pragmaValue(db, `journal_size_limit = ${Math.floor(options.walBytesMax)}`);
+      // A corrupt cell pointer could otherwise lead to a deleted row, which still passes its checksum. This costs no I/O.
+      pragmaValue(db, "secure_delete = FAST");
       this.#seal = new SealWriter(db, file, this.#state);
       this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
@@ -201,6 +210,38 @@ export class SqliteWriter {
     return result;
   }
 
+  get rebuiltRows(): number {
+    return this.#rebuiltRows;
+  }
+
+  /** Rebuilds the corrupt row that `location` names, durably, and returns whether it could. Other requests wait meanwhile. */
+  rebuild(location: string): boolean {
+    const isFutile = this.#lostRows.has(location) || this.#lostRows.size >= lostRowsMax;
+    if (!hasSecondCopy(location) || isFutile || !this.#canRetry) return false;
+
+    // A write that reads the new row may be acknowledged. After a power failure, its replay must not meet the corrupt row again.
+    const synchronous = pragmaValue(this.#db, "synchronous");
+    if (this.#options.sync) pragmaValue(this.#db, "synchronous = FULL");
+
+    let count = 0;
+    try {
+      this.#transaction(() => {
+        count = new RowRebuilder(this.#db, this.file, this.#keys).rebuild(location);
+        return count > 0 ? { ...this.#state } : undefined;
+      });
+    } catch (error) {
+      if (!this.#canContinueAfter(error)) throw error;
+      if (isDiskFull(error)) return false;
+      count = 0;
+    } finally {
+      pragmaValue(this.#db, `synchronous = ${synchronous}`);
+    }
+
+    if (count === 0) this.#lostRows.add(location);
+    this.#rebuiltRows += count;
+    return count > 0;
+  }
+
   #estimateSlack(): void {
     const biasBytes = Math.ceil(this.#slackBias * this.#usedPages() * this.#pageSize);
     this.#slackBytes = Math.max(0, this.#pages.estimateSlack() - biasBytes);
@@ -277,7 +318,7 @@ export class SqliteWriter {
       this.#slackBias = this.#pages.estimateSlack() / (this.#usedPages() * this.#pageSize);
       this.#slackBytes = 0;
     } finally {
-      this.#db.exec("PRAGMA secure_delete = OFF");
+      this.#db.exec("PRAGMA secure_delete = FAST");
     }
   }
 

@@ -1,6 +1,6 @@
 /**
  * Corrupts a closed store one byte at a time. `checkOnce` must report corruption in any used byte, and reads
- * must either be correct or fail.
+ * must either be correct or fail, also after a compaction, a defragmentation and a restart.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -29,6 +29,9 @@ export interface SweptStore {
   /** A `ByteUse` for each byte. */
   readonly used: Uint8Array;
   readonly expected: Expected;
+  /** Compacts the entire history. */
+  readonly compaction: SealedMemtable;
+  readonly expectedAfterCompaction: Expected;
 }
 
 /** Builds and closes a compacted, defragmented store with every kind of row. */
@@ -76,7 +79,14 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   await store.close();
   assert.deepEqual((await checkOnce(dir)).problems, []);
   const bytes = readFileSync(join(dir, fileName));
-  return { bytes, values: readFileSync(valueFileOf(join(dir, fileName))), used: usedBytes(bytes), expected };
+  const values = readFileSync(valueFileOf(join(dir, fileName)));
+
+  builder.put("/last").compactTo(builder.revision);
+  const compaction = builder.memtable();
+  model.write(compaction);
+  model.compact(builder.compactRevision);
+  const expectedAfterCompaction = expectedOf(model);
+  return { bytes, values, used: usedBytes(bytes), expected, compaction, expectedAfterCompaction };
 }
 
 function randomChanges(random: Prng): Change[] {
@@ -111,6 +121,10 @@ export interface Trial {
   readonly read: "correct" | "rejected" | { readonly wrong: string };
   /** The outcome of the counts, which run only if the reads were correct. */
   readonly counted: "correct" | "rejected" | { readonly wrong: string } | undefined;
+  /** The outcome of reading everything after a compaction, a defragmentation and a restart, each of which may have failed. */
+  readonly maintained: Trial["read"];
+  /** Whether `checkOnce` reports a problem after those steps. */
+  readonly isStillReported: boolean;
 }
 
 /** XORs the byte at `offset` with `change` in a copy of the store, then checks and reads the copy. */
@@ -139,13 +153,44 @@ export async function tryByte(
     read = outcomeOf(dir, () => compareWith(backend!, store.expected));
     if (read === "correct") counted = outcomeOf(dir, () => compareCounts(backend!, store.expected));
   } catch (error) {
-    read = outcomeOf(dir, () => {
-      throw error;
-    });
+    read = outcomeOfError(dir, error);
   }
   await backend?.close().catch(() => undefined);
+
+  put();
+  const maintained = await maintainAndRead(dir, store);
+  const isStillReported = maintained !== "correct" && (await checkOnce(dir)).problems.length > 0;
+
   const isStructure = store.used[offset] === ByteUse.structure;
-  return { offset, change, used: matters(store, offset, change), isStructure, reported, read, counted };
+  const used = matters(store, offset, change);
+  return { offset, change, used, isStructure, reported, read, counted, maintained, isStillReported };
+}
+
+async function maintainAndRead(dir: string, store: SweptStore): Promise<Trial["read"]> {
+  const { compaction, expected, expectedAfterCompaction } = store;
+  const withStore = async (use: (backend: SqliteBackend) => unknown): Promise<Trial["read"]> => {
+    let backend: SqliteBackend | undefined;
+    try {
+      backend = await openLocally(dir, { pageSize });
+      await use(backend);
+      return "correct";
+    } catch (error) {
+      return outcomeOfError(dir, error);
+    } finally {
+      await backend?.close().catch(() => undefined);
+    }
+  };
+
+  const compacted = await withStore(async (backend) => {
+    await backend.write(compaction);
+    await backend.compact(expectedAfterCompaction.compactRevision);
+  });
+  const defragmented = await withStore((backend) => backend.defragment());
+  const read = await withStore((backend) => {
+    const isCompacted = backend.position.revision > expected.revision;
+    compareWith(backend, isCompacted ? expectedAfterCompaction : expected);
+  });
+  return [compacted, defragmented].find((outcome) => typeof outcome === "object") ?? read;
 }
 
 /** Whether the change alters the meaning of the file. */
@@ -157,12 +202,14 @@ function matters(store: SweptStore, offset: number, change: number): boolean {
 
 /** Describes the violation in a trial, or returns undefined if there is none. */
 export function violationIn(trial: Trial): string | undefined {
-  const { offset, change, used, isStructure, reported, read, counted } = trial;
-  const wrong = [read, counted].find((outcome) => typeof outcome === "object");
+  const { offset, change, used, isStructure, reported, read, counted, maintained, isStillReported } = trial;
+  const wrong = [read, counted, maintained].find((outcome) => typeof outcome === "object");
   const name = `byte ${offset}, changed by ${change}`;
   if (wrong !== undefined && !isStructure) return `${name}: ${JSON.stringify(wrong)}`;
   if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkOnce`;
   if (used && !reported) return `${name}: in use, but not detected by checkOnce`;
+  if (maintained !== "correct" && !isStillReported)
+    return `${name}: hidden from checkOnce by the maintenance`;
   return undefined;
 }
 
@@ -176,8 +223,12 @@ function outcomeOf(dir: string, read: () => void): Trial["read"] {
     read();
     return "correct";
   } catch (error) {
-    const isNamed = (error as Error).message.includes(join(dir, fileName));
-    const isExpected = error instanceof BackendCorruptError || error instanceof BackendIoError;
-    return isNamed && isExpected ? "rejected" : { wrong: String(error) };
+    return outcomeOfError(dir, error);
   }
+}
+
+function outcomeOfError(dir: string, error: unknown): Trial["read"] {
+  const isNamed = (error as Error).message.includes(join(dir, fileName));
+  const isExpected = error instanceof BackendCorruptError || error instanceof BackendIoError;
+  return isNamed && isExpected ? "rejected" : { wrong: String(error) };
 }
