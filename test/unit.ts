@@ -49,7 +49,9 @@ async function buildServer(): Promise<string> {
 /** Compiles the SQLite backend's worker to bytecode, for framework/use-built-worker.ts. Resolves with its path. */
 async function buildWorker(): Promise<string> {
   const source = join(repository, "src/storage/backend/sqlite/worker.ts");
-  await mustExec(process.execPath, ["build", "--target=bun", "--bytecode", `--outdir=${dir}`, source]);
+  // Bytecode is CommonJS, which has no `import.meta`. This worker starts no other, and so never needs its URL.
+  const flags = ["--target=bun", "--bytecode", '--define=import.meta.url=""', `--outdir=${dir}`];
+  await mustExec(process.execPath, ["build", ...flags, source]);
   return join(dir, "worker.js");
 }
 

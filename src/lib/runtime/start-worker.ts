@@ -29,7 +29,7 @@ const workerCode = typeof ETCLITE_WORKER_CODE === "undefined" ? undefined : ETCL
  * could name.
  */
 function urlOf(path: WorkerPath): URL {
-  const { url } = import.meta;
+  const url = import.meta.url;
   const file = url.endsWith(".js") ? path.replace(/ts$/, "js") : path;
   const fileUrl = new URL(url.replace(/(?:lib\/runtime\/|chunks\/)?[^/]+$/, file));
 
