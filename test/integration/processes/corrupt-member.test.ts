@@ -91,13 +91,27 @@ class Member {
     return kvs.map((kv: Json) => `${atob(kv.key)}@${kv.mod_revision}`);
   }
 
-  /** Returns the first response after the watch is created. */
-  async watch(request: object): Promise<Json> {
+  /** Returns the first response after the watch is created for which `isWanted` holds. */
+  async watch(request: object, isWanted = (_: Json): boolean => true): Promise<Json> {
     const reader = (await this.post("watch", { create_request: request })).body!.getReader();
     let text = "";
-    while (text.split("\n").length < 3) text += new TextDecoder().decode((await reader.read()).value);
-    await reader.cancel();
-    return JSON.parse(text.split("\n")[1]!).result;
+    for (;;) {
+      const { value } = await reader.read();
+      assert.ok(value, `the watch ended after: ${text}`);
+      text += new TextDecoder().decode(value);
+
+      const lines = text.split("\n").slice(1, -1);
+      const response = lines.map((line) => JSON.parse(line).result).find(isWanted);
+      if (response === undefined) continue;
+
+      await reader.cancel();
+      return response;
+    }
+  }
+
+  /** On a busy host, the events before a corrupt row arrive in responses of their own. */
+  async cancelReasonOf(request: object): Promise<string> {
+    return (await this.watch(request, ({ canceled }) => canceled)).cancel_reason;
   }
 
   replace(from: string, to: string): void {
@@ -211,13 +225,13 @@ describe("a single member", () => {
     assert.match(await member.get("/health"), /"health":"true"/);
     assert.match(await member.get("/metrics"), /^etclite_backend_corrupt 1$/m);
     assert.equal((await member.watch({ ...key("c"), start_revision: 1 })).events[0].kv.mod_revision, "5");
-    assert.match((await member.watch({ ...all, start_revision: 1 })).cancel_reason, /corrupt data/);
+    assert.match(await member.cancelReasonOf({ ...all, start_revision: 1 }), /corrupt data/);
 
     const compare = [{ ...key("bad"), target: "MOD", mod_revision: 4 }];
     const success = [{ request_put: put("b") }, { request_put: { ...put("bad"), ignore_lease: true } }];
     assert.equal((await member.call("kv/txn", { compare, success })).succeeded, true);
     assert.match(
-      (await member.watch({ ...key("bad"), start_revision: 7, prev_kv: true })).cancel_reason,
+      await member.cancelReasonOf({ ...key("bad"), start_revision: 7, prev_kv: true }),
       /corrupt data/,
     );
     await member.call("kv/compaction", { revision: 7, physical: true });
@@ -391,7 +405,7 @@ describe("a single member", () => {
     await member.start();
     await assert.rejects(member.call("kv/range", key("bad")), corrupt);
     await assert.rejects(member.call("lease/revoke", { ID: 7 }), corrupt);
-    assert.match((await member.watch({ ...key("z"), start_revision: 3 })).cancel_reason, /corrupt data/);
+    assert.match(await member.cancelReasonOf({ ...key("z"), start_revision: 3 }), /corrupt data/);
     await assert.rejects(member.call("kv/compaction", { revision: 6, physical: true }), corrupt);
     await member.call("kv/put", put("c"));
     await member.stop();
