@@ -398,8 +398,9 @@ describe("the builds", () => {
       await run(bun, ["build", ...flags, "src/embed/npm/client.ts"], { cwd: root });
       const inputs = Object.keys(JSON.parse(readFileSync(metafile, "utf8")).inputs);
       const shared = /^src.(embed.npm.client\.ts|(client|codec|lib|transport)\b)/;
+      const libraries = /node_modules.(@bufbuild.protobuf|dns-packet|@leichtgewicht.ip-codec)\b/;
       assert.deepEqual(
-        inputs.filter((path) => !shared.test(path) && !path.includes("@bufbuild/protobuf")),
+        inputs.filter((path) => !shared.test(path) && !libraries.test(path)),
         [],
       );
     } finally {

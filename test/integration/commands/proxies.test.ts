@@ -6,7 +6,7 @@ import { type CommandOutput, runCommand } from "../../../src/cmd/flags/command.t
 import { runGrpcProxy } from "../../../src/cmd/grpc-proxy.ts";
 import { gatewayCommands } from "../../../src/cmd/proxy/tcp/gateway.ts";
 import { Etcd } from "../../../src/embed/npm/index.ts";
-import { dns } from "../../../src/lib/runtime/lazy-builtins.ts";
+import { nameResolver } from "../../../src/lib/runtime/lookup-host.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { eventually } from "../../framework/report.ts";
@@ -57,10 +57,9 @@ it("the gRPC proxy forwards a write, exports the metrics of its process, and exi
   }));
 
 it("the gateway does not use discovered servers without TLS", async () => {
-  const { prototype } = dns().Resolver;
-  const { resolveSrv } = prototype;
-  const plaintext = [{ name: "a.example.test", port: 2379, priority: 0, weight: 0 }];
-  prototype.resolveSrv = async (name: string) => (name.startsWith("_etcd-client._tcp.") ? plaintext : []);
+  const { servicesOf } = nameResolver;
+  const plaintext = [{ target: "a.example.test", port: 2379 }];
+  nameResolver.servicesOf = async (name) => (name.startsWith("_etcd-client._tcp.") ? plaintext : []);
 
   let printed = "";
   const write = (text: string) => {
@@ -70,6 +69,6 @@ it("the gateway does not use discovered servers without TLS", async () => {
     const status = await runGateway(["start", "--discovery-srv=example.test"], { out: write, err: write });
     assert.deepEqual([status, printed], [1, "no TLS endpoints found in example.test\n"]);
   } finally {
-    prototype.resolveSrv = resolveSrv;
+    nameResolver.servicesOf = servicesOf;
   }
 });
