@@ -128,6 +128,8 @@ export class StateMachine {
   readonly #context: ApplyContext;
   readonly #applyLoop: ApplyLoop;
   readonly #watches: WatchDriver;
+  /** Whether a defragmentation waits for a compaction that readers delay. */
+  #isDefragmentOwed = false;
   readonly #startedEmpty: boolean;
   #source: EntrySource | undefined;
   #storage: Storage;
@@ -360,13 +362,13 @@ export class StateMachine {
    */
   async defragment(isRequested = true): Promise<void> {
     const { clock, logger, metrics } = this.#options;
-    const { backend, writer, compaction, store } = this.#storage;
+    const { backend, writer } = this.#storage;
     const startMs = clock.monotonicMs();
     logger.info("starting defragment");
     metrics.defragsInFlight.inc();
     try {
       await writer.flush();
-      if (isRequested) await compaction.done(store.compactRevision);
+      if (isRequested) await this.#awaitCompaction();
       await backend.defragment(isRequested);
     } catch (error) {
       // Ignore the error if a snapshot replaced and closed the store. The new store is not fragmented.
@@ -380,13 +382,35 @@ export class StateMachine {
   }
 
   /**
+   * Waits for the pending compaction, so that a defragmentation releases its space. If slow readers delay it, neither they nor the
+   * operator should fail, so this returns early, and the store is defragmented again after the compaction.
+   */
+  async #awaitCompaction(): Promise<void> {
+    const { compaction, store } = this.#storage;
+    const delayed = Promise.withResolvers<"delayed">();
+    const compacted = compaction.done(store.compactRevision, () => delayed.resolve("delayed"));
+    const outcome = await Promise.race([compacted, delayed.promise]);
+    if (outcome !== "delayed" || this.#isDefragmentOwed) return;
+
+    const logger = this.#options.logger;
+    logger.info("slow readers delay the compaction; the defragmentation will be repeated after it");
+    this.#isDefragmentOwed = true;
+    compacted
+      .finally(() => {
+        this.#isDefragmentOwed = false;
+      })
+      .then(() => this.defragment())
+      .catch((error: Error) => logger.warn("failed to repeat the defragmentation", { error: error.message }));
+  }
+
+  /**
    * Call once the member has caught up. One that started empty has received the log faster than it compacts, and its database may be
    * several times as large as its peers'. This releases that space, which the next copy may need.
    */
   async shrinkAfterJoining(): Promise<void> {
     const { backend, compaction, store } = this.#storage;
     if (!this.#startedEmpty || store.compactRevision <= 0) return;
-    await compaction.done(store.compactRevision);
+    await compaction.done(store.compactRevision, () => {});
     const { totalBytes, inUseBytes } = backend.sizes();
     if (totalBytes - inUseBytes >= Math.max(inUseBytes, reclaimBytesMin)) await this.defragment(false);
   }

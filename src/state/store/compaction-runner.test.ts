@@ -30,7 +30,13 @@ function setUp(freeBytes = 90e6) {
     return { removed: 1 };
   };
   const runner = new CompactionRunner({
-    backend: { position, compact, sizes: () => ({ totalBytes: 0 }) } as unknown as Backend,
+    backend: {
+      position,
+      durable: position,
+      compact,
+      sync: async () => {},
+      sizes: () => ({ totalBytes: 0 }),
+    } as unknown as Backend,
     store: store as unknown as MvccStore,
     clock,
     logger: silentLogger,
@@ -41,7 +47,7 @@ function setUp(freeBytes = 90e6) {
     onFinished: () => {},
   });
   runner.poke();
-  return { clock, store, compactedMs, disk, position };
+  return { clock, store, compactedMs, disk, position, runner };
 }
 
 describe("a compaction blocked by a read", () => {
@@ -81,6 +87,21 @@ describe("a compaction blocked by a read", () => {
   it("preempts slow reads if the store is too full to grow", async () => {
     const { clock, store } = setUp(1000);
     await clock.advance(1100);
+    assert.equal(store.preemptions, 1);
+  });
+
+  it("notifies a caller that can continue without it, and preempts only for one that cannot", async () => {
+    const { clock, store, runner } = setUp();
+    let isNotified = false;
+    const done = runner.done(10, () => {
+      isNotified = true;
+    });
+    await clock.advance(900);
+    assert.equal(isNotified, false);
+    await clock.advance(60_000);
+    assert.deepEqual([isNotified, store.preemptions, store.oldestReadRevision], [true, 0, 5]);
+
+    await Promise.all([runner.done(10), done, clock.advance(100)]);
     assert.equal(store.preemptions, 1);
   });
 

@@ -3,7 +3,7 @@
  * the backend removes superseded versions in the background. A compaction interrupted by a crash resumes at
  * the next start.
  *
- * Slow readers may delay a compaction until it is urgent: a caller waits for it, or the store is running out of space.
+ * Slow readers may delay a compaction until it is urgent: a client waits for a physical compaction, or the store is running out of space.
  */
 
 import { errors } from "../../codec/errors/table.ts";
@@ -39,6 +39,13 @@ interface Delay {
   readonly freeBytes: number;
   /** The earliest time of the next preemption. */
   preemptMs: number;
+}
+
+interface Waiter {
+  readonly revision: number;
+  readonly resolve: () => void;
+  readonly reject: (error: Error) => void;
+  readonly onDelayed: (() => void) | undefined;
 }
 
 export interface CompactionPaceSettings {
@@ -85,7 +92,7 @@ export class CompactionRunner {
   #pollTimer: Timer | undefined;
   /** Number of active holds, which keep the history unchanged. */
   #holds = 0;
-  #waiters: { revision: number; resolve: () => void; reject: (error: Error) => void }[] = [];
+  #waiters: Waiter[] = [];
 
   constructor(options: CompactionRunnerOptions) {
     this.#options = options;
@@ -96,13 +103,16 @@ export class CompactionRunner {
     return this.#running ? this.#options.backend.sizes().totalBytes - this.#startBytes : 0;
   }
 
-  /** Resolves when the versions superseded at or before `revision` have been durably removed. */
-  done(revision: number): Promise<void> {
+  /**
+   * Resolves when the versions superseded at or before `revision` have been durably removed. Waiting makes the compaction urgent,
+   * unless there is an `onDelayed`. That is called, repeatedly, once readers have delayed the compaction for a second.
+   */
+  done(revision: number, onDelayed?: () => void): Promise<void> {
     const { backend } = this.#options;
     if (backend.durable.compactedRevision >= revision) return Promise.resolve();
     if (this.#abort.aborted) return Promise.reject(errors.stopped());
     return new Promise((resolve, reject) => {
-      this.#waiters.push({ revision, resolve, reject });
+      this.#waiters.push({ revision, resolve, reject, onDelayed });
       this.poke();
     });
   }
@@ -166,10 +176,16 @@ export class CompactionRunner {
     // The release of a hold calls `poke`, but the end of a read does not.
     this.#pollTimer = clock.after(this.#holds > 0 ? preemptIntervalMs : pollIntervalMs, () => this.poke());
 
-    const isUrgent = this.#waiters.length > 0 || this.#isShortOfSpace(delay);
+    const hasUrgentWaiter = this.#waiters.some(({ onDelayed }) => onDelayed === undefined);
+    const isUrgent = hasUrgentWaiter || this.#isShortOfSpace(delay);
     const graceMs = isUrgent ? readGraceMs.urgent : readGraceMs.normal;
     if (nowMs - delay.startMs >= graceMs) store.expireReads(revision);
-    if (!isUrgent || nowMs < delay.preemptMs) return;
+    if (nowMs < delay.preemptMs) return;
+
+    if (!isUrgent) {
+      for (const { onDelayed } of this.#waiters) onDelayed?.();
+      return;
+    }
 
     delay.preemptMs = nowMs + preemptIntervalMs;
     store.expireSlowReads(revision);
