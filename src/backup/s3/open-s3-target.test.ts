@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
+import { nameResolver } from "../../lib/runtime/lookup-host.ts";
 import { proxyFor } from "../../transport/http1/proxy.ts";
 import { TestCa } from "../../transport/testing/test-ca.ts";
 import { openTarget } from "../open-target.ts";
@@ -80,6 +81,19 @@ describe("S3 client settings", () => {
       assert.equal(proxy.requests.pop(), `HEAD ${url}`);
     }
     await assert.rejects(open({}, "s3 =\n  addressing_style = dns"), /expected auto, path or virtual/);
+  });
+
+  it("resolves the endpoint's name with etclite's resolver, with and without TLS", async () => {
+    const { addressesOf } = nameResolver;
+    nameResolver.addressesOf = async (name) =>
+      name === "s3.test" ? ["127.0.0.1"] : addressesOf.call(nameResolver, name);
+    try {
+      for (const AWS_ENDPOINT_URL of [`http://s3.test:${plain.port}`, `https://s3.test:${secure.port}`]) {
+        await roundTrip(await open({ AWS_ENDPOINT_URL, AWS_CA_BUNDLE: caFile }));
+      }
+    } finally {
+      nameResolver.addressesOf = addressesOf;
+    }
   });
 
   it("signs for AWS_DEFAULT_REGION", async () => {
