@@ -4,14 +4,18 @@ import { stackOf } from "../lib/caught.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
 import { restartWithinReservationLimit } from "../lib/runtime/reservation-limit.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
+import { withoutSecrets } from "../lib/without-secrets.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
+
+/** Standard output carries the tokens that commands print, so it is filtered only if it may quote a misplaced secret. */
+const hasSecretArgument = process.argv.some((arg) => withoutSecrets(arg) !== arg);
 
 const output = {
   out: (text: string): void => {
-    writeSync(1, text);
+    writeSync(1, hasSecretArgument ? withoutSecrets(text) : text);
   },
   err: (text: string): void => {
-    writeSync(2, text);
+    writeSync(2, withoutSecrets(text));
   },
 };
 
@@ -113,7 +117,7 @@ async function startServer(args: readonly string[], isNamed: boolean): Promise<n
 start(isLaunched ? argv.slice(1) : argv).then(
   (status) => process.exit(status),
   (error: unknown) => {
-    writeSync(2, `${stackOf(error)}\n`);
+    output.err(`${stackOf(error)}\n`);
     process.exit(2);
   },
 );

@@ -19,6 +19,7 @@ import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
 import { reservationLimit } from "../lib/runtime/reservation-limit.ts";
 import { openSystemdService } from "../lib/runtime/systemd-service.ts";
 import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
+import { withoutSecrets } from "../lib/without-secrets.ts";
 import { banner, consoleUrl } from "./banner.ts";
 import { type Stop, untilStopped } from "./until-stopped.ts";
 
@@ -51,7 +52,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
     case "usage": {
       const { usage } = await import("../config/help.ts");
       const advice = loaded.advice === undefined ? "" : `${loaded.advice}\n`;
-      writeSync(2, `${loaded.message}\n${advice}${usage}\n`);
+      writeSync(2, withoutSecrets(`${loaded.message}\n${advice}${usage}\n`));
       return 2;
     }
     case "invalid":

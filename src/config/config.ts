@@ -5,6 +5,7 @@
 
 import type { LogFormat, LogLevel } from "../lib/logger.ts";
 import type { LogRotation } from "../lib/runtime/rotating-file.ts";
+import { withoutSecrets } from "../lib/without-secrets.ts";
 import type { Option } from "./option.ts";
 import { authOptions } from "./options/auth.ts";
 import { backupOptions } from "./options/backup.ts";
@@ -115,7 +116,7 @@ export class ConfigError extends Error {
   readonly settings: readonly FieldName[];
 
   constructor(message: string, { exitStatus = 1, settings = [] }: ConfigErrorOptions = {}) {
-    super(message);
+    super(withoutSecrets(message));
     this.name = "ConfigError";
     this.exitStatus = exitStatus;
     this.settings = settings;

@@ -2,6 +2,7 @@
  * Redacts configuration for display. An option's `secret` property determines whether its value is hidden.
  */
 import { goQuote } from "../lib/go-quote.ts";
+import { withoutSecrets } from "../lib/without-secrets.ts";
 import { fieldOfFlag, options } from "./config.ts";
 import { hasCredentials } from "./credentials.ts";
 import { parseSharedLogUrl } from "./shared-log-url.ts";
@@ -58,7 +59,7 @@ export function redactValue(flag: string, value: string): string {
 }
 
 function redactUrls(text: string): string {
-  return text
+  return withoutSecrets(text)
     .replace(passwordParameter, `$1${redacted}`)
     .replace(databaseCredentials, withoutCredentials)
     .replace(urlCredentials, withoutCredentials);

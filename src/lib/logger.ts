@@ -8,6 +8,7 @@
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 import type { Problems } from "./problems.ts";
 import type { ServiceStatus } from "./service-status.ts";
+import { withoutSecrets } from "./without-secrets.ts";
 
 export type { LogFields } from "./log-encoding.ts";
 
@@ -105,7 +106,7 @@ export function createLogger(options: LoggerOptions): Logger {
       const count = level === "debug" ? 0 : (counts.get(message) ?? 0) + 1;
       if (count > 0) counts.set(message, count);
       if (count > sampledAbove && count % sampledAbove !== 0) return;
-      options.sink.write(withoutUrlPasswords(encode(record, nowMs)), level === "fatal");
+      options.sink.write(withoutSecrets(withoutUrlPasswords(encode(record, nowMs))), level === "fatal");
     },
   };
   return new LeveledLogger(core, options.caller ?? "", "");

@@ -1,5 +1,6 @@
 /** A member's list of current problems. `ctl status`, `ctl top`, the console and the alerts show it, and have no thresholds of their own. */
 import type { Clock } from "./clock.ts";
+import { withoutSecrets } from "./without-secrets.ts";
 
 const critical = (remedy: string) => ({ isCritical: true, remedy });
 const warning = (remedy: string) => ({ isCritical: false, remedy });
@@ -72,7 +73,7 @@ const keyOf = ({ kind, subject = "" }: Fault): string => `${kind} ${subject}`;
 
 export const problemOf = ({ kind, text = "", remedy }: Fault, ageMs = 0): Problem => ({
   kind,
-  text: text.slice(0, textLengthMax),
+  text: withoutSecrets(text).slice(0, textLengthMax),
   ...problemKinds[kind],
   ...(remedy && { remedy }),
   ageMs: BigInt(Math.round(ageMs)),

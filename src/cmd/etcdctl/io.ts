@@ -1,5 +1,7 @@
 /** A command's input, output and environment. */
+
 import { writeSync } from "node:fs";
+import { withoutSecrets } from "../../lib/without-secrets.ts";
 import { bytesOf, wordOf } from "./words.ts";
 
 export interface CtlIo {
@@ -39,7 +41,7 @@ export function processIo(): CtlIo {
   const input = new InputReader();
   return {
     out: (data) => writeAll(1, data),
-    err: (text) => writeAll(2, text),
+    err: (text) => writeAll(2, withoutSecrets(text)),
     readLine: () => input.line(),
     readAll: () => input.all(),
     promptSecret: (prompt) => (process.stdin.isTTY ? promptSecret(prompt) : promptFromPipe(prompt, input)),

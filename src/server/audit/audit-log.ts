@@ -12,6 +12,7 @@ import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../codec/gen/services.ts";
 import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf } from "../../codec/services.ts";
+import { withoutSecrets } from "../../lib/without-secrets.ts";
 import { trustKinds } from "../../state/requests/auth/trust.ts";
 import type { ProposedRequest, RequestKind, RequestOrigin } from "../../state/requests/request-kind.ts";
 import { textJson } from "./json-text.ts";
@@ -163,7 +164,8 @@ export class AuditLog {
   }
 
   #writeDenial(members: string): void {
-    this.#write(members, this.#options.writeDenial);
+    // A rejected user name is often a credential in the wrong field.
+    this.#write(withoutSecrets(members), this.#options.writeDenial);
   }
 
   #write(members: string, write = this.#options.write): void {

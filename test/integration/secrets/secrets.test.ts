@@ -1,5 +1,6 @@
 /** Plants a marker in every secret and searches everything that the server outputs for it. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -14,7 +15,7 @@ import { watchFiles } from "../../../src/lib/runtime/watch-files.ts";
 import { loadJwtKeys } from "../../../src/server/auth/jwt-keys.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
-import { startFromSource } from "../../framework/source-server.ts";
+import { sourceCommand, startFromSource } from "../../framework/source-server.ts";
 import { Collector } from "../tracing/collector.ts";
 
 const marker = "PLANTED";
@@ -99,6 +100,25 @@ describe("secret options", () => {
         assertClean(new Map([[JSON.stringify({ args, env, file }), output]]), [marker, digits]);
       }
     });
+  }
+});
+
+it("a cluster secret in the wrong place is in no output of the binary", { timeout: 120_000 }, () => {
+  const misplaced = `etclite-secret-1:${marker}`;
+  const { binary, leadingArgs = [] } = sourceCommand();
+  const commandLines = [
+    [`--initial-cluster-token=${misplaced}`, `--heartbeat-interval=${misplaced}`],
+    [`--initial-cluster-token=${misplaced}`, `--listen-client-urls=${misplaced}`],
+    ["join", misplaced],
+    ["utl", "backups", `--from=${misplaced}`],
+    ["ctl", `--cacert=${misplaced}`, "get", "key"],
+  ];
+
+  for (const args of commandLines) {
+    const options = { cwd: directory, env: cleanEnvironment(), encoding: "utf8" } as const;
+    const { stdout, stderr } = spawnSync(binary, [...leadingArgs, ...args], options);
+    assert.notEqual(stdout + stderr, "");
+    assertClean(new Map([[args.join(" "), stdout + stderr]]), [marker]);
   }
 });
 

@@ -7,6 +7,7 @@ import type { ClusterStateResponse, MemberState } from "../../../codec/gen/plain
 import { messageOf } from "../../../lib/caught.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
+import { withoutSecrets } from "../../../lib/without-secrets.ts";
 import type { CtlCall } from "../call.ts";
 import { staleTokenNotice } from "../cluster-setup.ts";
 import { memberEndpoints } from "../connect.ts";
@@ -80,8 +81,9 @@ export async function status(call: CtlCall): Promise<undefined> {
 
   const notices = [...summary.notices, ...(await tokenNotices(call))];
   const report = { ...summary, notices };
-  if (call.format === "json") io.out(`${JSON.stringify(report)}\n`);
-  else io.out(describe(report, io.screen?.columns ?? Infinity));
+  const text =
+    call.format === "json" ? `${JSON.stringify(report)}\n` : describe(report, io.screen?.columns ?? Infinity);
+  io.out(withoutSecrets(text));
 
   if (!summary.ok) throw new Exit(ExitCode.error, summary.verdict);
 }
