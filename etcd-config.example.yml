@@ -323,6 +323,14 @@ client-transport-security:
   # Accept only client certificates that are valid for one of these hostnames. Flag: --client-cert-allowed-hostname.
   allowed-hostname: []
 
+  # Accept only client certificates with one of these common names (CN). etcd has only the YAML key. (etclite only)
+  # Flag: --client-cert-allowed-cn.
+  allowed-cn: []
+
+  # Do not verify a client's address against its certificate on an https metrics URL. etcd has only the YAML key.
+  # (etclite only) Flag: --client-skip-client-san-verification.
+  skip-client-san-verification: false
+
   # CA bundle used to verify client certificates. Flag: --trusted-ca-file.
   trusted-ca-file: ''
 

@@ -281,6 +281,7 @@ const replacedBySecret = [
   "clientKeyFile",
   "trustedCaFile",
   "autoTls",
+  "clientCertAllowedCn",
   "clientCertAllowedHostname",
   "peerCertFile",
   "peerKeyFile",

@@ -47,6 +47,7 @@ const securityFlags: ReadonlyMap<string, readonly string[]> = new Map([
   ["trusted-ca-file", []],
   ["client-cert-auth", ["trusted-ca-file"]],
   ["client-crl-file", []],
+  ["client-cert-allowed-cn", []],
   ["client-cert-allowed-hostname", []],
   ["peer-cert-file", ["peer-auto-tls", "cluster-secret-file"]],
   ["peer-key-file", ["peer-auto-tls", "cluster-secret-file"]],

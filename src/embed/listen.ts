@@ -98,6 +98,9 @@ export async function openPorts(
     { server: serverOf(noRoutes, handlers.fetch), urls: config.listenClientHttpUrls, what: "client HTTP" },
     { server: serverOf(noRoutes, handlers.fetchMetrics), urls: config.listenMetricsUrls, what: "metrics" },
   ];
+  // As in etcd, a metrics port checks a client's address, and a client port does not.
+  const metricsTls = config.clientSkipClientSanVerification ? tls : tls?.withAddressCheck();
+
   const open: RpcServer[] = [];
   const clientPorts: number[] = [];
   try {
@@ -107,7 +110,7 @@ export async function openPorts(
       const listeners = await server.listenAll(
         urls.map(({ href }) => href),
         {
-          tls,
+          tls: what === "metrics" ? metricsTls : tls,
           reusePort: config.socketReusePort,
           servesFrom: what === "metrics" ? undefined : handlers.servesFrom,
         },

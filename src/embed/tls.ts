@@ -68,7 +68,10 @@ async function clientTls(
   const isNeeded = secureUrl !== undefined || config.listenMetricsUrls.some(isSecure);
   if (settings.certFile !== "" || settings.keyFile !== "") {
     // As in etcd, certificate files need not exist if no listener uses them.
-    return isNeeded ? open(settings, logger) : undefined;
+    if (!isNeeded) return undefined;
+
+    checkAllowedNames(settings.allowedCommonNames, settings.allowedHostnames);
+    return open(settings, logger);
   }
   if (secureUrl !== undefined) {
     throw new ConfigError(
@@ -172,24 +175,29 @@ function clientSettings(config: Config): TlsSettings {
     trustedCaFile: config.trustedCaFile,
     clientCertAuth: config.clientCertAuth,
     crlFile: config.clientCrlFile,
-    allowedCommonNames: [],
+    allowedCommonNames: config.clientCertAllowedCn,
     allowedHostnames: config.clientCertAllowedHostname,
     verifyClientAddress: false,
     ...common(config),
   };
 }
 
+/** @throws ConfigError with etcd's text if both lists are set. */
+function checkAllowedNames(commonNames: readonly string[], hostnames: readonly string[]): void {
+  if (commonNames.length === 0 || hostnames.length === 0) return;
+
+  const formatList = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
+  throw new ConfigError(
+    `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatList(commonNames)}, hostnames=${formatList(hostnames)})`,
+  );
+}
+
 function peerSettings(config: Config): TlsSettings {
   const { peerCertAllowedCn, peerCertAllowedHostname } = config;
   // As in etcd, the conflict is an error only if peer TLS is used.
   const usesTls = config.peerAutoTls || config.peerCertFile !== "" || config.peerKeyFile !== "";
-  if (usesTls && peerCertAllowedCn.length > 0 && peerCertAllowedHostname.length > 0) {
-    const formatList = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
-    throw new ConfigError(
-      `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatList(peerCertAllowedCn)}, ` +
-        `hostnames=${formatList(peerCertAllowedHostname)})`,
-    );
-  }
+  if (usesTls) checkAllowedNames(peerCertAllowedCn, peerCertAllowedHostname);
+
   return {
     side: "peer",
     certFile: config.peerCertFile,

@@ -47,6 +47,19 @@ export const securityOptions = {
     yaml: client("allowed-hostname"),
     help: "Accept only client certificates that are valid for one of these hostnames.",
   }),
+  // etcd has the next two only as YAML keys.
+  clientCertAllowedCn: list("client-cert-allowed-cn", {
+    default: "",
+    yaml: client("allowed-cn"),
+    isExtension: true,
+    help: "Accept only client certificates with one of these common names (CN). etcd has only the YAML key.",
+  }),
+  clientSkipClientSanVerification: bool("client-skip-client-san-verification", {
+    default: false,
+    yaml: client("skip-client-san-verification"),
+    isExtension: true,
+    help: "Do not verify a client's address against its certificate on an https metrics URL. etcd has only the YAML key.",
+  }),
   trustedCaFile: text("trusted-ca-file", {
     default: "",
     yaml: client("trusted-ca-file"),

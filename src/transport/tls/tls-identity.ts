@@ -158,6 +158,7 @@ export class TlsIdentity implements TlsGate {
     socket: TLSSocket,
     remoteAddress: string,
     handshake: TlsOptions = this.serverOptions,
+    verifyClientAddress = this.settings.verifyClientAddress,
   ): Promise<string | undefined> | string | undefined {
     if (!requiresClientCertificates(this.settings)) return undefined;
     try {
@@ -171,7 +172,7 @@ export class TlsIdentity implements TlsGate {
         peerIdentityError(socket, this.settings, revoked);
       if (rejection !== undefined) return rejection;
 
-      const { connections, verifyClientAddress } = this.settings;
+      const { connections } = this.settings;
       if (connections !== undefined) return connections.admitLatest(socket, handshake.ca);
       if (!verifyClientAddress) return undefined;
 
@@ -181,6 +182,27 @@ export class TlsIdentity implements TlsGate {
       // The runtime accepted the certificate in the handshake but cannot parse it.
       return messageOf(cause);
     }
+  }
+
+  /** Returns this identity as the gate of a port that also checks each client's address against its certificate. */
+  withAddressCheck(): TlsGate {
+    const identity = this;
+    return {
+      get serverOptions() {
+        return identity.serverOptions;
+      },
+      get usesCommonName() {
+        return identity.usesCommonName;
+      },
+      verifiesCertificates: this.verifiesCertificates,
+      onChange: (listener) => this.onChange(listener),
+      refresh: () => this.refresh(),
+      // A Unix socket has no address to check.
+      admit: (socket, remoteAddress, handshake) =>
+        this.admit(socket, remoteAddress, handshake, Boolean(socket.remoteAddress)),
+      rejected: (cause, socket, remoteAddress) => this.rejected(cause, socket, remoteAddress),
+      closedWithoutRequest: (socket, remoteAddress) => this.closedWithoutRequest(socket, remoteAddress),
+    };
   }
 
   /** Returns the reason to reject a dialed server because of its name or revocation, or undefined. */
