@@ -16,6 +16,15 @@ export const jumpRevisions = 1_000_000_000;
 export type RaftIndex = Branded<number, "RaftIndex">;
 /** A Raft term. A safe integer. */
 export type Term = Branded<number, "Term">;
+
+/**
+ * Returns the term that continues `term` after the revision has jumped by `jump`, to `revision`. Clients such as Patroni reject a
+ * cluster whose term has fallen, and may have seen terms that the data lacks. The term is at least the revision, so that a jump above
+ * the revisions of an earlier recovery also leads above its terms.
+ */
+export const termAfterJump = (term: number, jump: number, revision: number): Term =>
+  Math.max(term + jump, revision) as Term;
+
 /** A member ID: an unsigned 64-bit integer. */
 export type MemberId = Branded<bigint, "MemberId">;
 /** A cluster ID: an unsigned 64-bit integer. */

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { writeTextFile } from "../../lib/disk.ts";
-import { isWitnessId, type RaftIndex, type Revision } from "../../lib/ids.ts";
+import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
@@ -296,7 +296,8 @@ export async function finalizeBackend(
   const { appliedIndex, appliedTerm, revision, compactRevision } = backend.position;
   const bumped = (revision + bumpRevision) as Revision;
   // Treat the membership change as one additional entry.
-  const position = { index: (appliedIndex + 1) as RaftIndex, term: appliedTerm };
+  const term = bumpRevision > 0 ? termAfterJump(appliedTerm, bumpRevision, bumped) : appliedTerm;
+  const position = { index: (appliedIndex + 1) as RaftIndex, term };
   await backend.write({
     versions: bumpRevision > 0 ? [bumpedTo(bumped)] : [],
     meta,

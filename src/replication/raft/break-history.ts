@@ -6,7 +6,7 @@
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { jumpRevisions } from "../../lib/ids.ts";
+import { jumpRevisions, termAfterJump } from "../../lib/ids.ts";
 import { lastBreakRow } from "../../state/membership/cluster.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
@@ -44,7 +44,7 @@ export const isFarAbove = (revision: number, issuedRevision: number): boolean =>
   revision > issuedRevision + jumpRevisions / 2;
 
 /**
- * Durably moves the revision and the index of a sole voter's database far ahead, so that neither is used twice, and records where
+ * Durably moves the revision, the term and the index of a sole voter's database far ahead, so that none is used twice, and records where
  * the old history ended. Learners and the backup then start again from a snapshot.
  * @param endIndex The last entry of the old history that the database contains.
  */
@@ -61,7 +61,7 @@ export async function breakHistory(
   await onBreak?.({ ...end, raisedTo: revision });
   await backend.write({
     appliedIndex: (position.appliedIndex + jumpRevisions) as RaftIndex,
-    appliedTerm: term,
+    appliedTerm: termAfterJump(term, jumpRevisions, revision),
     revision,
     // A watcher that has seen a lost revision is recognized only within one jump.
     compactRevision: isOneJump ? position.compactRevision : revision,

@@ -232,7 +232,8 @@ export function replacementOf(
 ): ReplacementLog {
   const applied = appliedPosition(backend.position);
   const confState = storedConfState(backend);
-  const term = termOf(log);
+  // A break has raised the term of the database.
+  const term = Math.max(termOf(log), applied.term) as Term;
   const vote = log.hardState?.term === term ? log.hardState.vote : noMember;
   const commit = Math.max(log.hardState?.commit ?? 0, applied.index) as RaftIndex;
   return {

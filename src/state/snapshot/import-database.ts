@@ -4,7 +4,7 @@
  */
 
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { type RaftIndex, type Revision, type Term, termAfterJump } from "../../lib/ids.ts";
 import type { Backend, MetaChange, SealedMemtable, Version } from "../../storage/backend/backend.ts";
 import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
@@ -30,10 +30,12 @@ export interface ImportOptions extends LeaseTimesOption {
   /** Additional rows. They replace rows of the file with the same key. */
   readonly rows?: readonly MetaChange[];
   /**
-   * Amount to add to the latest revision; all earlier revisions are then marked compacted. Default: 0, which
-   * does neither.
+   * Amount to add to the latest revision; all earlier revisions are then marked compacted, and the term rises too. Default: 0, which
+   * does none of this.
    */
   readonly bumpRevision?: number;
+  /** Returns the row to store in the place of one of the file's, in any bucket but that of the keys. */
+  readonly mapRow?: (row: MetaChange) => MetaChange;
   /** Called after each batch with the number of key versions read so far, and the size of their keys and values. */
   readonly onProgress?: ((versions: number, bytes: number) => void) | undefined;
 }
@@ -95,13 +97,15 @@ export async function importDatabase(
  */
 function lastPosition(position: FilePosition, latestRevision: Revision, options: ImportOptions) {
   const { scheduledCompaction, finishedCompaction } = position;
-  const { bumpRevision = 0, index = position.index, term = position.term } = options;
+  const { bumpRevision = 0, index = position.index } = options;
   const compactRevision = Math.max(
     scheduledCompaction,
     finishedCompaction,
     bumpRevision > 0 ? latestRevision : 0,
   );
   const revision = Math.max(latestRevision, compactRevision, 1);
+  const term =
+    bumpRevision > 0 ? termAfterJump(position.term, bumpRevision, revision) : (options.term ?? position.term);
   return { index, term, revision: revision as Revision, compactRevision: compactRevision as Revision };
 }
 
@@ -109,7 +113,7 @@ async function importRows(
   file: DatabaseFile,
   { name: bucket, root }: { readonly name: string; readonly root: BucketRoot },
   writer: BatchWriter,
-  options: LeaseTimesOption,
+  options: ImportOptions,
 ): Promise<void> {
   for await (const { page, rows } of readLeaves(file, root)) {
     for (const { key, value, isBucket } of rows) {
@@ -119,7 +123,7 @@ async function importRows(
       // Copy the value: a view would make an in-memory store retain the entire page.
       const change = { bucket, key: toBinaryKey(key), value: valueInCopy(bucket, value.slice(), options) };
       // A member that never imported a snapshot has no such row, and Hash must be equal on both.
-      if (!isFirstRevision(change)) await writer.addRow(change);
+      if (!isFirstRevision(change)) await writer.addRow(options.mapRow?.(change) ?? change);
     }
   }
 }

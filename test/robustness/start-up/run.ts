@@ -3,7 +3,7 @@
  *
  * 1. Nothing is deleted that the server cannot create again.
  * 2. No data is served that a reachable peer or backup proves stale, and an offline member still starts.
- * 3. No revision is issued twice.
+ * 3. No revision is issued twice, and the term rises with every jump of the revision.
  * 4. Every refusal names the file and a remedy, which leads to a serving member even if it is interrupted.
  */
 import assert from "node:assert/strict";

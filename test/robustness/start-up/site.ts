@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { parseName } from "../../../src/backup/names.ts";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
@@ -21,6 +22,7 @@ export type Rule =
   | "nothing is deleted"
   | "nothing stale is served"
   | "no revision repeats"
+  | "the term never falls"
   | "every refusal has a remedy";
 
 export class Violation extends Error {
@@ -49,7 +51,7 @@ const waitForPeers = /^.*(only when all its members respond|a peer that does not
 type Settings = Record<string, string | number | boolean>;
 
 interface Reply {
-  readonly header: { readonly revision: string };
+  readonly header: { readonly revision: string; readonly cluster_id: string; readonly raft_term: string };
   readonly kvs?: readonly { readonly key: string }[];
   readonly members?: readonly { readonly ID: string; readonly peerURLs: readonly string[] }[];
 }
@@ -213,6 +215,7 @@ export class Site {
   keys: readonly string[] = [];
   issued = 0;
   #keyCount = 0;
+  #lastWrite = { clusterId: "", term: 0, revision: 0 };
 
   private constructor(binary: string, dir: string, shape: Shape) {
     this.binary = binary;
@@ -294,9 +297,22 @@ export class Site {
       );
       if (Number(header.revision) <= this.issued)
         throw new Violation("no revision repeats", `revision ${header.revision} follows ${this.issued}`);
+      this.#checkTerm(header);
       this.issued = Number(header.revision);
       this.keys = [...this.keys, key];
     }
+  }
+
+  /** Compares with the previous write only after a jump, because a test may go back to an image together with `issued`. */
+  #checkTerm({ revision, cluster_id: clusterId, raft_term: text }: Reply["header"]): void {
+    const term = Number(text);
+    const last = this.#lastWrite;
+    const hasJumped = Number(revision) > last.revision + jumpRevisions / 2;
+    const followsLast = last.revision === this.issued && last.clusterId === clusterId;
+    if (hasJumped && followsLast && term <= last.term)
+      throw new Violation("the term never falls", `term ${term} follows ${last.term}`);
+
+    this.#lastWrite = { clusterId, term, revision: Number(revision) };
   }
 
   async uploaded(): Promise<void> {
