@@ -403,6 +403,7 @@ function serverOptions(
     },
     initialClusterToken: auto?.initialCluster?.token ?? clusterTokenOf(config),
     forceNewCluster: data.isForced,
+    ignoresForce: config.forceNewCluster && !data.isForced,
     bootstrapTimeoutMs: 1000,
     finder: peerPort?.finder ?? noPeerFinder,
     connect: (ids) => peerPort?.connect(ids) ?? noPeers,

@@ -1,5 +1,6 @@
 /** Runs the recovery loop on real disks and ports, for the binary, `Etcd.start` and `EtcdCluster` alike. */
 
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { listsOneMember } from "../config/bootstrap.ts";
@@ -10,6 +11,7 @@ import type { Logger } from "../lib/logger.ts";
 import { exists } from "../lib/runtime/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
+import { forcedAgainWaitMs } from "../recovery/decide-force.ts";
 import type { Policy } from "../recovery/facts.ts";
 import type { MemberHooks, RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
@@ -180,6 +182,20 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   askBackup(data: VoterData, history: HistoryState, signal: AbortSignal) {
     return this.#backup!.askBackup(data, history, signal);
+  }
+
+  allowForce(): Promise<void> {
+    this.logger
+      .at("datadir")
+      .warn("applying --force-new-cluster to the restored data, because no peer responds");
+    return rm(join(this.#memberDir, names.forced), { force: true });
+  }
+
+  forceRefusal(): Error {
+    return new Error(
+      `--force-new-cluster was ignored, because it may be left over from an earlier recovery, and no peer has responded for ${forcedAgainWaitMs / 1000} s. ` +
+        `If the peers are lost, force again: delete ${join(this.#memberDir, names.forced)} and restart. To wait for them, remove the flag`,
+    );
   }
 
   async repair(mayLoseLastWrites: boolean) {

@@ -1,6 +1,7 @@
 /** Decides the next step of a member, from its start to its exit. Pure. DESIGN.md has the states and the rules. */
 import { transferRetryMs } from "../lib/backoff.ts";
 import { restartDelayMs } from "./attempts.ts";
+import { decideIgnoredForce, mayNeedForce, peerPollMs } from "./decide-force.ts";
 import { decideElections, decideLoaded, decideUpload } from "./decide-history.ts";
 import type { Empty, Facts, Failed, Removed, Serving } from "./facts.ts";
 import type { Step } from "./steps.ts";
@@ -70,8 +71,13 @@ function decideServing(facts: Facts, member: Serving): Step {
 
   if (upload !== undefined) return decideUpload(upload, member.revision);
 
+  const forceStep = decideIgnoredForce(member, facts.nowMs);
+  if (forceStep !== undefined) return forceStep;
+
   const electionStep = decideElections(facts, member);
   if (electionStep !== undefined) return electionStep;
+
+  if (mayNeedForce(member)) return { action: "watch", forMs: peerPollMs };
 
   if (facts.policy.onUnusable !== "heal") return { action: "watch" };
   if (corruption === undefined || !isHealDue(facts)) return { action: "watch", forMs: corruptionPollMs };

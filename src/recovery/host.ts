@@ -61,6 +61,11 @@ export interface RecoveryHost<Member extends RecoveringMember> {
   /** Resolves with the reason if the target's contents prove nothing. @throws if it cannot be read. */
   askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string>;
 
+  /** Lets `--force-new-cluster` act at the next start. */
+  allowForce(): Promise<void>;
+  /** The error of a member that has ignored that flag, and reaches no peer. */
+  forceRefusal(): Error;
+
   /** Resolves with undefined if the database was replaced. */
   repair(mayLoseLastWrites: boolean): Promise<RepairFailure | undefined>;
   restore(): Promise<Supervised<RestoreFailure>>;

@@ -57,6 +57,8 @@ function run(
     wait: unexpected,
     halt: unexpected,
     refusal: unexpected,
+    allowForce: unexpected,
+    forceRefusal: unexpected,
     ...changes,
   });
 

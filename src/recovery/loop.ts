@@ -117,6 +117,11 @@ class RecoveryLoop<Member extends RecoveringMember> {
         return this.#observe();
       case "close":
         return this.#close(step);
+      case "force":
+        await host.allowForce();
+        return this.#close({ action: "close", next: closed });
+      case "reject force":
+        return this.#close({ action: "close", next: failedWith(host.forceRefusal(), true) });
       case "repair":
         return this.#repair(step.mayLoseLastWrites);
       case "replace":

@@ -26,6 +26,7 @@ export class MemberRun<Member extends RecoveringMember> {
   #data: VoterData | undefined;
   #requiredIndex = 0;
   #sinceMs = 0;
+  #peerSeenMs = 0;
   #isReady = false;
   #end: Failed | Removed | undefined;
   #isClosed = false;
@@ -66,6 +67,7 @@ export class MemberRun<Member extends RecoveringMember> {
   #follow(member: Member): void {
     this.member = member;
     this.#sinceMs = this.#host.clock.monotonicMs();
+    this.#peerSeenMs = this.#sinceMs;
     // With `auto`, a member may have replaced the data that it had loaded.
     if (!member.hadWal) this.#data = undefined;
     this.#host.onServing(member, false);
@@ -126,6 +128,8 @@ export class MemberRun<Member extends RecoveringMember> {
 
   #serving({ server }: Member): Serving {
     const { lasting, isSingleMember } = server.corruption;
+    if (server.hasLeader || server.log.isPeerConnected) this.#peerSeenMs = this.#host.clock.monotonicMs();
+
     return {
       state: "serving",
       data: this.#data,
@@ -133,6 +137,7 @@ export class MemberRun<Member extends RecoveringMember> {
       revision: server.store.revision,
       isReady: this.#isReady,
       hasLeader: server.hasLeader,
+      peerSeenMs: this.#peerSeenMs,
       requiredIndex: this.#requiredIndex,
       corruption: isSingleMember ? lasting : undefined,
       upload: this.#beforeUpload?.question,

@@ -20,6 +20,8 @@ export type Step =
   /** Lets the backup writer start its timeline, as the first of `epoch` if that is set. The member is then in sync. */
   | { readonly action: "upload"; readonly epoch: Epoch | undefined; readonly warning?: Warning | undefined }
   | CloseStep
+  /** Stops a member that has ignored `--force-new-cluster`. The flag acts at the start that follows, or the member fails. */
+  | { readonly action: "force" | "reject force" }
   /** Rebuilds the database, unless that would lose a key or, without `mayLoseLastWrites`, any write. */
   | { readonly action: "repair"; readonly mayLoseLastWrites: boolean }
   /** Restores the latest recovery point into an empty data directory. */

@@ -59,6 +59,7 @@ export const serving = (changes: Partial<Serving> = {}): Serving => ({
   revision: 100,
   isReady: true,
   hasLeader: true,
+  peerSeenMs: 0,
   requiredIndex: 0,
   corruption: undefined,
   upload: undefined,

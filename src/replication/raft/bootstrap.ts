@@ -72,6 +72,8 @@ export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions
   readonly initialCluster: () => Promise<ReadonlyMap<string, readonly string[]>>;
   readonly initialClusterToken: string;
   readonly forceNewCluster: boolean;
+  /** Whether `--force-new-cluster` is set, but may be left over, and so does not act at this start. */
+  readonly ignoresForce?: boolean | undefined;
   /**
    * Timeout for checking with the peers of a new cluster whether this member has already been bootstrapped.
    */
@@ -98,6 +100,8 @@ export interface VoterData {
   readonly clusterId: ClusterId;
   readonly memberNames: readonly string[];
   readonly isForced: boolean;
+  /** Set with `ignoresForce`. The data of "after a restore" has never been served, so the flag cannot have acted on it. */
+  readonly ignoredForce?: "after a restore" | "again" | undefined;
   /** Whether no peer can supply writes that the data lacks. A forced start removes all peers. */
   readonly isSoleVoter: boolean;
   readonly hasWitness: boolean;
@@ -224,10 +228,18 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
     clusterId: cluster.id,
     memberNames,
     isForced,
+    ignoredForce: options.ignoresForce ? ignoredForceOf(loaded) : undefined,
     isSoleVoter: isForced || voters.size === 1,
     hasWitness: cluster.witnessId !== undefined,
   };
   return (await options.checkBackup?.(data)) ?? {};
+}
+
+/** A restored WAL has a snapshot record and no entry, and a member publishes its client URLs as soon as its cluster has a quorum. */
+function ignoredForceOf({ contents, state }: Loaded): VoterData["ignoredForce"] {
+  const hasNoEntry = contents.snapshot?.index === contents.lastIndex;
+  const hasServed = state.cluster.members().some(({ clientUrls }) => clientUrls.length > 0);
+  return hasNoEntry && !hasServed ? "after a restore" : "again";
 }
 
 /** `fresh` is the identity of a member whose WAL was just created. */

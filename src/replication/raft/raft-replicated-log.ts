@@ -236,6 +236,13 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.snapshotSpace.problem ?? this.#recovery.problem ?? this.witness.problem;
   }
 
+  get isPeerConnected(): boolean {
+    const { localId } = this.#cluster;
+    return this.#cluster
+      .members()
+      .some(({ id }) => id !== localId && this.#options.peers.activeSinceMs(id) !== undefined);
+  }
+
   get isDispensable(): boolean {
     const { voters } = this.#options.node.confState;
     const others = voters.filter((id) => id !== this.#cluster.localId);

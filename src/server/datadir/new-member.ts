@@ -69,6 +69,7 @@ export function createMemberDir(
       const filled = await fillStore(store, makeCluster);
       announceMembers(filled.cluster, logger);
       // A forgotten --force-new-cluster would remove the other restored members, with the writes that they have accepted since.
+      // It acts only if none of them responds: see recovery/decide-force.ts.
       if (filled.cluster.members.length > 1) await recordForcedStart(dirname(store), "forced");
       const dirs = await prepareWal();
       if (dirs.length > 0) logger.warn("quarantined the old data", { dirs });

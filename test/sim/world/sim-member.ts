@@ -68,6 +68,8 @@ export interface MemberHooks {
   wrapWal(wal: Wal, member: SimMember): Wal;
   /** Called when a store is opened. */
   onStore(store: DurableStore, member: SimMember): void;
+  /** Adds to the options of a new process. */
+  extendOptions?(member: SimMember, options: RaftServerOptions): Promise<RaftServerOptions>;
   /** Called when a Raft server has been created, before it starts. */
   onServer(server: RaftServer, member: SimMember): void;
   /** If set, the member runs on a shared log. `open` opens its data directory. */
@@ -140,6 +142,10 @@ export class SimMember implements Station {
   staysDown = false;
   /** `--force-new-cluster`. */
   forcesNewCluster = false;
+  /** Stands for the file that keeps that flag from acting again. */
+  hasForceMarker = false;
+  /** How often a process has exited because it has ignored that flag. */
+  forceRefusals = 0;
   /** The member's disks while they are unmounted. */
   #unmounted: { readonly disk: FaultDisk; readonly images: PairImages } | undefined;
   /** `--initial-cluster`: peer URLs by name. */
@@ -236,7 +242,8 @@ export class SimMember implements Station {
     const open = async () => {
       const options = await this.#bootstrapOptions();
       hadWal = options.hasWal;
-      return { ...options, checkBackup: recovery.beforeRaft };
+      const withBackup = { ...options, checkBackup: recovery.beforeRaft };
+      return hooks.extendOptions?.(this, withBackup) ?? withBackup;
     };
 
     let server: SimServer | "empty" | undefined;
@@ -439,7 +446,8 @@ export class SimMember implements Station {
       initialClusterState: initialClusterState === "existing" ? "existing" : "new",
       initialCluster: async () => this.initialCluster,
       initialClusterToken: "sim",
-      forceNewCluster: this.forcesNewCluster,
+      forceNewCluster: this.forcesNewCluster && !this.hasForceMarker,
+      ignoresForce: this.forcesNewCluster && this.hasForceMarker,
       witnessStore: this.witness?.storeOf(this),
       claimFile: this.witness && (await openClaimFile(disk, walDir)),
       bootstrapTimeoutMs: 1000,

@@ -71,6 +71,15 @@ export class SimRecoveryHost implements RecoveryHost<RecoveringMember> {
     return `${this.#member.name} ${this.#member.incarnation}`;
   }
 
+  async allowForce(): Promise<void> {
+    this.#member.hasForceMarker = false;
+  }
+
+  forceRefusal(): Error {
+    this.#member.forceRefusals++;
+    return new Error("--force-new-cluster was ignored");
+  }
+
   askBackup(data: VoterData) {
     return this.#member.backup!.compare(data);
   }

@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { decide } from "./decide.ts";
+import type { Serving } from "./facts.ts";
+import { clusterVoter, factsOf, starting } from "./testing/examples.ts";
+
+function stepAt(
+  nowMs: number,
+  ignoredForce: "after a restore" | "again" | undefined,
+  changes: Partial<Serving> = {},
+) {
+  const member = starting({ data: { ...clusterVoter, ignoredForce }, requiredIndex: 0, ...changes });
+  return decide(factsOf(member, { nowMs }));
+}
+
+const polls = { action: "watch", forMs: 500 };
+
+describe("a member that has ignored --force-new-cluster", () => {
+  it("applies it to restored data after 5 s without a peer", () => {
+    assert.deepEqual(stepAt(4_999, "after a restore"), polls);
+    assert.deepEqual(stepAt(5_000, "after a restore"), { action: "force" });
+  });
+
+  it("fails after 15 s without a peer if the flag may have acted before", () => {
+    assert.deepEqual(stepAt(14_999, "again"), polls);
+    assert.deepEqual(stepAt(15_000, "again"), { action: "reject force" });
+  });
+
+  it("does neither while a peer responds, nor once it has served", () => {
+    for (const ignoredForce of ["after a restore", "again"] as const) {
+      assert.deepEqual(stepAt(60_000, ignoredForce, { peerSeenMs: 59_000 }), polls);
+      assert.deepEqual(stepAt(60_000, ignoredForce, { isReady: true }), { action: "watch" });
+    }
+  });
+});
+
+it("a member without that flag waits for its peers", () => {
+  assert.deepEqual(stepAt(60_000, undefined), { action: "watch" });
+});

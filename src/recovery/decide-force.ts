@@ -1,0 +1,25 @@
+/** The part of `decide` that keeps an ignored `--force-new-cluster` from ending in an outage that nothing reports. Pure. */
+import type { Serving } from "./facts.ts";
+import type { Step } from "./steps.ts";
+
+/** Members that were restored together, and are started together, connect within this time. */
+const restoredWaitMs = 5_000;
+export const forcedAgainWaitMs = 15_000;
+export const peerPollMs = 500;
+
+/** Whether the member has ignored the flag, and has yet to show that it can do without it. */
+export const mayNeedForce = ({ data, isReady }: Serving): boolean =>
+  data?.ignoredForce !== undefined && !isReady;
+
+/** Returns undefined while a peer responds, or may still do so. */
+export function decideIgnoredForce(member: Serving, nowMs: number): Step | undefined {
+  if (!mayNeedForce(member) || member.hasLeader) return undefined;
+
+  const silentMs = nowMs - member.peerSeenMs;
+  if (member.data!.ignoredForce === "after a restore") {
+    return silentMs >= restoredWaitMs ? { action: "force" } : undefined;
+  }
+
+  // The peers may have writes that this member lacks, so only an operator can remove them again.
+  return silentMs >= forcedAgainWaitMs ? { action: "reject force" } : undefined;
+}
