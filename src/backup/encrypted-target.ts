@@ -30,19 +30,20 @@ export class EncryptedTarget implements BackupTarget {
   readonly location: string;
   /** The first one encrypts. Empty without keys. */
   readonly keyIds: readonly string[];
-  readonly scan: BackupTarget["scan"] = (prefix, options) => this.#inner.scan(prefix, options);
-  readonly directories = () => this.#inner.directories();
-  readonly remove = (name: string) => this.#inner.remove(name);
-  readonly has = (name: string) => this.#inner.has(name);
-  readonly removeUnfinished = (olderThanMs: number) => this.#inner.removeUnfinished(olderThanMs);
-  readonly #inner: BackupTarget;
+  readonly scan: BackupTarget["scan"] = (prefix, options) => this.inner.scan(prefix, options);
+  readonly directories = () => this.inner.directories();
+  readonly remove = (name: string) => this.inner.remove(name);
+  readonly has = (name: string) => this.inner.has(name);
+  readonly removeUnfinished = (olderThanMs: number) => this.inner.removeUnfinished(olderThanMs);
+  /** The target that stores the files as they are given. */
+  readonly inner: BackupTarget;
   readonly #keys: BackupKeys | undefined;
   readonly #allowPlaintext: boolean;
 
   constructor(inner: BackupTarget, keys: BackupKeys | undefined, allowPlaintext = false) {
     this.location = inner.location;
     this.keyIds = keys?.ids ?? [];
-    this.#inner = inner;
+    this.inner = inner;
     this.#keys = keys;
     this.#allowPlaintext = allowPlaintext;
   }
@@ -54,12 +55,12 @@ export class EncryptedTarget implements BackupTarget {
     signal?: AbortSignal,
   ): Promise<void> {
     if (this.#keys === undefined || parseName(name)?.kind === "metadata") {
-      return this.#inner.create(name, content, totalBytes, signal);
+      return this.inner.create(name, content, totalBytes, signal);
     }
     const source = inSlices(checkedContent(content, totalBytes, signal));
     try {
       const encrypted = await this.#keys.encrypter.encrypt(streamOf(source));
-      await this.#inner.create(name, encrypted, encrypted.size(totalBytes), signal);
+      await this.inner.create(name, encrypted, encrypted.size(totalBytes), signal);
     } finally {
       // Streams read ahead, and the caller may close the content as soon as this call has failed.
       await source.return();
@@ -68,8 +69,8 @@ export class EncryptedTarget implements BackupTarget {
 
   /** @throws also BackupKeyError, and CorruptSnapshotError or EntriesFileError if the file is not authentic. */
   async *read(name: string, options?: ReadOptions): Chunks {
-    if (parseName(name)?.kind === "metadata") return yield* this.#inner.read(name);
-    const source = withFirstChunkOf(ageMagic.length, this.#inner.read(name));
+    if (parseName(name)?.kind === "metadata") return yield* this.inner.read(name);
+    const source = withFirstChunkOf(ageMagic.length, this.inner.read(name));
     try {
       const head = (await source.next()).value!;
       if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
@@ -110,7 +111,7 @@ export class EncryptedTarget implements BackupTarget {
 
   /** Undefined if the file's timeline is not encrypted, or its metadata is bad. */
   async #keyIdOf(name: string): Promise<string | undefined> {
-    const info = await tryRead(this.#inner, () => readTimelineFile(this.#inner, timelineOf(name)));
+    const info = await tryRead(this.inner, () => readTimelineFile(this.inner, timelineOf(name)));
     return info instanceof BadFileError ? undefined : info.keyId;
   }
 }

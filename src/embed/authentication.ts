@@ -15,7 +15,8 @@ import type { AuthenticationOptions } from "../server/auth/authentication.ts";
 import { type OpenTokensOptions, openTokens } from "../server/auth/open-tokens.ts";
 import { PasswordQueue } from "../server/auth/password-queue.ts";
 import { TokenOptionsError } from "../server/auth/token-options.ts";
-import { type ClusterTrust, derivesTokens } from "./cluster-trust.ts";
+import type { MemberTrust } from "../server/trust/member-trust.ts";
+import { derivesTokens } from "./cluster-trust.ts";
 import { isSecure } from "./tls.ts";
 
 /** Password hashing may use half of the CPU cores, up to 4. */
@@ -26,7 +27,7 @@ export async function openAuthentication(
   config: Config,
   logger: Logger,
   onEnabled?: () => void,
-  trust?: ClusterTrust,
+  trust?: MemberTrust,
 ): Promise<AuthenticationOptions & { close(): void }> {
   const makeTokens = await openTokens({
     authToken: config.authToken,
@@ -68,7 +69,7 @@ export async function openAuthentication(
 const trustsCertificates = (config: Config): boolean =>
   config.clientCertAuth || config.clusterSecretFile !== "";
 
-const derivedTokens = (trust: ClusterTrust): Partial<OpenTokensOptions> => ({
+const derivedTokens = (trust: MemberTrust): Partial<OpenTokensOptions> => ({
   authToken: "jwt,sign-method=HS256",
   authTokenPersistent: true,
   files: {

@@ -1,4 +1,4 @@
-/** Starts the server's periodic tasks: auto-compaction, quota monitoring, evictions and certificate expiry warnings. */
+/** Starts the server's periodic tasks: auto-compaction, quota monitoring, the trust state and certificate expiry warnings. */
 
 import { AlarmType } from "../codec/gen/services.ts";
 import type { Config } from "../config/config.ts";
@@ -8,9 +8,10 @@ import { startAutoCompaction } from "../server/auto-compaction/auto-compactor.ts
 import { type NearQuotaOptions, watchQuota } from "../server/auto-compaction/near-quota.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { quotaBytes } from "../server/server-options.ts";
+import { type BackupRecords, TrustSync } from "../server/trust/trust-sync.ts";
 import { alarmChange } from "../state/requests/alarm/alarm.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
-import { EvictionMonitor, type EvictionOptions } from "./eviction.ts";
+import type { ClusterTrust } from "./cluster-trust.ts";
 import { advertisedNameErrors, type ServerTls } from "./tls.ts";
 import { watchBitnami } from "./watch-bitnami.ts";
 import { type Watched, watchProblems } from "./watch-problems.ts";
@@ -19,11 +20,12 @@ export interface BackgroundOptions extends Watched {
   readonly config: Config;
   readonly logger: Logger;
   readonly tls: ServerTls;
-  readonly trust: EvictionOptions["trust"] | undefined;
+  readonly trust: ClusterTrust | undefined;
+  readonly trustBackup: BackupRecords | undefined;
 }
 
 export function startBackground(options: BackgroundOptions): { stop(): void } {
-  const { config, logger, server, tls, metrics, trust } = options;
+  const { config, logger, server, tls, metrics, trust, trustBackup } = options;
   const started = [
     watchProblems(logger.problems!, options),
     watchBitnami({ config, logger, clock: systemClock, isAuthEnabled: () => server.auth.state.enabled }),
@@ -41,10 +43,13 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       compacts: config.autoCompactionNearQuota,
       ...quotaSourceOf(server),
     }),
-    // etcd, which can be a member only without TLS, would exit on the entries of an eviction.
-    trust && tls.peer?.isRequired
-      ? new EvictionMonitor({ config, server, logger: logger.at("tls"), trust })
-      : undefined,
+    trust &&
+      new TrustSync({
+        server,
+        trust: trust.member,
+        backup: trustBackup,
+        canEvict: tls.peer?.isRequired === true,
+      }),
     new CertificateWatch({
       identities: [tls.client, tls.peer].filter((identity) => identity !== undefined),
       nameErrors: () => advertisedNameErrors(tls, config),

@@ -4,13 +4,15 @@ import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
 import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
+import { decodeCheckpoint } from "../backup/checkpoint.ts";
 import { enqueue, requireWritable } from "../backup/directory-target.ts";
 import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
 import { keyIdReader } from "../backup/keys.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
-import { directoryOf } from "../backup/target-identity.ts";
+import { directoryOf, requireIdentity } from "../backup/target-identity.ts";
+import { backupRecords } from "../backup/trust-records.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
 import { createBackupMetrics, registerProgress } from "../backup/writer/metrics.ts";
 import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points-file.ts";
@@ -24,6 +26,7 @@ import type { MemberHooks } from "../recovery/host.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import { memberDirOf, names } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import type { BackupRecords } from "../server/trust/trust-sync.ts";
 import { formatId } from "../state/membership/member.ts";
 import { checkpointRequest } from "../state/requests/lease/lease-checkpoint.ts";
 import type { PeerPort } from "./peer-port.ts";
@@ -32,6 +35,7 @@ import type { PeerPort } from "./peer-port.ts";
 export interface Backups extends BackupSource {
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
+  readonly trustRecords: BackupRecords;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -60,6 +64,7 @@ export async function openBackups(config: Config): Promise<Backups> {
   return {
     checkpoint: () => writer?.checkpointText ?? "",
     progress: () => writer?.progress,
+    trustRecords: trustRecordsOf(config, target.inner, () => writer),
     listRecoveryPoints() {
       listing ??= listRecoveryPoints(target).finally(() => {
         listing = undefined;
@@ -69,6 +74,24 @@ export async function openBackups(config: Config): Promise<Backups> {
     async start(running) {
       writer = await startWriter(config, target, running);
       return writer;
+    },
+  };
+}
+
+/** The writer has checked the target once it has a timeline. A share may have been unmounted since. */
+function trustRecordsOf(
+  { backupTo }: Config,
+  target: BackupTarget,
+  writer: () => BackupWriter | undefined,
+): BackupRecords {
+  const records = backupRecords(target);
+  const checkpoint = () => decodeCheckpoint(writer()!.checkpointText);
+  return {
+    ...records,
+    isWriter: () => writer()?.progress !== undefined && checkpoint().written !== undefined,
+    async save(file, facts) {
+      await requireIdentity(target, directoryOf(backupTo), checkpoint());
+      await records.save(file, facts);
     },
   };
 }

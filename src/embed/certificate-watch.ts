@@ -14,6 +14,7 @@ import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 
 const dayMs = 24 * 3_600_000;
 const warnDays = 30;
+export const expiryWarningMs = warnDays * dayMs;
 /** Interval between checks for changed certificate files. */
 const pollIntervalMs = 60_000;
 /** A CA bundle may contain all of a system's CAs, so only those that expire first are reported. */

@@ -210,6 +210,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const rootPassword = await readRootPassword(config);
   const backups =
     config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
+  const trustBackup = trust && backups?.trustRecords;
+  const hasBackupTrust = trustBackup && trust.member.learnFrom(trustBackup);
   await whileWorking(logger, "defragmenting", () => defragmentIfAboveThreshold(config, logger, data));
 
   const audit = await openAuditIfSet(startup);
@@ -218,11 +220,17 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer(() => tracer?.stop());
   const peerPort = await createPeerPort(startup, tls);
   shutdown.defer((graceMs) => peerPort?.stop(graceMs));
-  const authentication = await openAuthentication(config, logger, openPeerPortWarning(startup, tls), trust);
+  const authentication = await openAuthentication(
+    config,
+    logger,
+    openPeerPortWarning(startup, tls),
+    trust?.member,
+  );
   shutdown.defer(() => authentication.close());
 
   const clientUrls = config.advertiseClientUrls.map(({ href }) => href);
-  const secretUse = trust && new SecretUse(trust);
+  const secretUse = trust && new SecretUse(trust.member, trust.connections.client);
+  if (secretUse) logger.problems!.observe(() => [secretUse.expiryFault(systemClock.wallMs())]);
   const options = serverOptions({ ...startup, secretUse }, clientUrls, peerPort, backups);
   const server = await openServer(startup, { ...options, authentication, audit: audit?.log });
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
@@ -241,6 +249,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     backups,
     renewConnections,
   });
+  // Old data may list a certificate that only the backup knows to be revoked.
+  await hasBackupTrust;
   const ports = await openPorts(config, logger, served, tls.client);
   shutdown.defer((graceMs) => ports.stop(graceMs));
   // Clients of a removed member must fail over immediately.
@@ -248,7 +258,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   fillInPorts(clientUrls, ports.clientPorts);
   registerTransportMetrics(metrics, ports.clients, logger.problems);
   await peerPort?.open(server, backups?.checkpoint);
-  const background = startBackground({ ...startup, server, tls, monitor, trust });
+  const background = startBackground({ ...startup, server, tls, monitor, trust, trustBackup });
   shutdown.defer(() => background.stop());
   shutdown.defer(() => health.set(false));
   shutdown.defer(() => witnessOf(server)?.prepareToStop());

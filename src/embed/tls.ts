@@ -5,6 +5,7 @@ import { cipherSuites } from "../config/cipher-suites.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
+import { retiredOnHost } from "../server/trust/trust-record.ts";
 import { hostnameError } from "../transport/tls/certificate-names.ts";
 import { checkRuntime, hasUnsupportedKeyUsage } from "../transport/tls/check-runtime.ts";
 import { keyUsageMessage } from "../transport/tls/client-error.ts";
@@ -237,13 +238,14 @@ function withClusterSecret(settings: TlsSettings, config: Config, trust?: Cluste
     usages: side === "peer" ? ["serverAuth", "clientAuth"] : ["serverAuth"],
     hosts: side === "peer" ? [memberHost, serverName] : [...hosts, "localhost", "127.0.0.1", "::1"],
   };
+  const isRetired = trust && ((id: string) => trust.member.isRetired(id));
   return {
     ...settings,
     certFile: file,
     keyFile: file,
     trustedCaFile: file,
-    issue: () => issueFromSecret(file, side, request, (id) => trust?.isRetired(id) ?? false),
-    issueVersion: () => trust?.retiredIds.join() ?? "",
+    issue: async () => issueFromSecret(file, side, request, isRetired ?? (await retiredOnHost(file))),
+    issueVersion: () => trust?.member.retiredIds.join() ?? "",
     connections: trust?.connections[side],
     clientCertAuth: true,
     isCertificateOptional: side === "client" && !config.clientCertAuth,

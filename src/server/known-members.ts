@@ -2,13 +2,12 @@
  * The last membership that a member with a cluster secret has seen, which replaces its `--initial-cluster`. The file is outside the data
  * directory, because a member needs it most when it has lost its data. replication/raft/auto/DESIGN.md has the rules.
  */
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
 import { nodeDisk } from "../lib/runtime/disk.ts";
 import { readState } from "../lib/runtime/read-state.ts";
 import { encodeState } from "../lib/state-file.ts";
-import { recordDirOf } from "../transport/tls/retired-record.ts";
 
 export interface KnownMember {
   readonly name: string;
@@ -25,6 +24,12 @@ export interface MembersRecord {
 }
 
 type RecordOwner = Pick<Config, "name" | "clusterSecretFile" | "initialClusterToken">;
+
+/** The directory of a member's records: that of the secret, except that the systemd service cannot write to /etc. */
+export function recordDirOf(secretFile: string): string {
+  const dir = dirname(resolve(secretFile));
+  return dir === "/etc/etclite" ? "/var/lib/etclite" : dir;
+}
 
 export function membersFileOf({ name, clusterSecretFile }: RecordOwner): string {
   return join(recordDirOf(clusterSecretFile), `${encodeURIComponent(name)}.members.json`);

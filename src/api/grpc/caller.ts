@@ -76,9 +76,26 @@ export function callerOf(
   const isProxied = metadata.get("grpcgateway-accept") !== undefined;
   return server.auth.identify({
     token: tokenOf(metadata),
-    commonName: isProxied ? undefined : peer.certificateCommonName,
+    commonName: isProxied || isDisconnected(server, peer) ? undefined : peer.certificateCommonName,
     stream,
   });
+}
+
+const isDisconnected = ({ auth }: AuthSource, { socket }: CallerSource["peer"]): boolean =>
+  auth.trust !== undefined && socket?.destroyed === true;
+
+/**
+ * Returns the error for a call whose certificate or token key the cluster has revoked since it arrived. A token provider reloads its
+ * keys only in a later iteration.
+ */
+export function revocationErrorOf(server: AuthSource, call: CallerSource): EtcdError | undefined {
+  const { trust } = server.auth;
+  if (trust === undefined || call.actsFor !== undefined) return undefined;
+  if (trust.retiredError !== undefined) return trust.retiredError;
+  if (isDisconnected(server, call.peer)) return errors.permissionDenied();
+
+  const token = tokenOf(call.metadata);
+  return token === undefined || trust.trustsKeyOf(token) ? undefined : errors.invalidAuthToken();
 }
 
 /** Lets the transport check a call's credentials before it has the request. Handlers still identify and authorize the caller. */
@@ -147,8 +164,9 @@ export function withCaller(
 
       const onError = (error: EtcdError) => {
         const isStale = caller !== undefined && error.reason === "authOldRevision";
-        if (isStale && !call.cancelled) attempt(caller.authRevision);
-        else deny(server, call, failed, error, caller);
+        const revocation = isStale ? revocationErrorOf(server, call) : undefined;
+        if (isStale && !revocation && !call.cancelled) attempt(caller.authRevision);
+        else deny(server, call, failed, revocation ?? error, caller);
       };
       try {
         then(caller, onError);

@@ -18,6 +18,7 @@ export const memberAddMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberAdd",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: memberAddHandler,
 };
 
@@ -38,6 +39,7 @@ export const memberRemoveMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberRemove",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: memberRemoveHandler,
 };
 
@@ -57,6 +59,7 @@ export const memberUpdateMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberUpdate",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: memberUpdateHandler,
 };
 
@@ -108,6 +111,7 @@ export const memberPromoteMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberPromote",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: memberPromoteHandler,
 };
 

@@ -231,7 +231,8 @@ function clusterStateOf(
     members: states.map(({ member, secret, ...state }) => ({
       member: memberMessage(member),
       ...state,
-      secret: secret && !mayListUsers ? { ...secret, oldUsers: [] } : secret,
+      secret:
+        secret && !mayListUsers ? { ...secret, oldUsers: [], restoredUsers: [], expiringUsers: [] } : secret,
     })),
     alarms: [...server.status.alarms()],
     user,
@@ -311,6 +312,7 @@ export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Explore/TransferLeadership",
   access: "root",
   learnerServes: "all",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages(
       "TransferLeadershipRequest",
@@ -350,6 +352,7 @@ export const removeWitnessMethod: RpcMethod = {
   path: "/etclitepb.Explore/RemoveWitness",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages(
       "RemoveWitnessRequest",

@@ -36,6 +36,8 @@ export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
   /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
+  /** Must be set if the method changes the cluster, and apply does not check the caller's auth revision. See `guardTrust`. */
+  readonly needsLatestTrust?: boolean | ((message: Uint8Array) => boolean);
   readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }
 

@@ -15,7 +15,7 @@ import {
 import { methodsOf, type Service } from "../../codec/services.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
-import { guardAccess } from "./access.ts";
+import { guardAccess, guardTrust } from "./access.ts";
 import { roleAddMethod, userAddMethod, userChangePasswordMethod } from "./auth/accounts.ts";
 import { authenticateMethod } from "./auth/authenticate.ts";
 import { proposingMethods } from "./auth/proposing.ts";
@@ -166,9 +166,14 @@ export function createRoutes(
       .flatMap((service) => methodsOf(service))
       .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
   );
-  for (const { path, access, learnerServes, isUrgent, keptBytes, isLogin, handler: handlerFor } of methods) {
-    const handler = handlerFor(server, { ...optional, waiters, health });
-    const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
+  for (const method of methods) {
+    const { path, access, learnerServes, isUrgent, keptBytes, isLogin } = method;
+    const handler = method.handler(server, { ...optional, waiters, health });
+    const needsLatestTrust = "needsLatestTrust" in method && method.needsLatestTrust;
+    const guarded =
+      handler.kind === "single"
+        ? guardTrust(server, needsLatestTrust, guardAccess(server, access, handler))
+        : handler;
     const kind = unaryPaths.has(path) ? "unary" : "stream";
     routes.set(
       path,

@@ -42,6 +42,7 @@ export async function readLaterTrust(
   catalog: Catalog,
   restored: Continuation,
   auth: AuthState,
+  { followsReplacements }: { readonly followsReplacements: boolean },
 ): Promise<LaterTrust> {
   const rows = new Map<string, MetaChange>();
   let problem: string | undefined;
@@ -49,7 +50,7 @@ export async function readLaterTrust(
   const apply = (entry: Entry) => {
     for (const row of changesOf(entry, auth).filter(isTrustRow)) rows.set(row.key, row);
   };
-  for (const continuation of continuationsOf(catalog, restored)) {
+  for (const continuation of continuationsOf(catalog, restored, followsReplacements)) {
     const gap = await forEachLaterEntry(target, continuation, apply);
     problem ??= gap;
   }
@@ -89,15 +90,19 @@ async function forEachLaterEntry(
   return problem;
 }
 
-/** Returns the rest of the restored history, and the histories that have replaced it in earlier restores, oldest first. */
-function continuationsOf({ histories }: Catalog, restored: Continuation): Continuation[] {
+/** Returns the rest of the restored history, and with `followsReplacements` those that have replaced it in earlier restores, oldest first. */
+function continuationsOf(
+  { histories }: Catalog,
+  restored: Continuation,
+  followsReplacements: boolean,
+): Continuation[] {
   const timelinesOf = ({ lineage }: History) => lineage.map(({ timeline }) => timeline.id);
   // `--timeline` may name an ancestor of a history's tip.
   const own = histories.filter((history) => timelinesOf(history).includes(restored.history.tip.id));
   const found = new Map(own.map((history) => [history, restored.afterIndex]));
 
   // The iteration also visits the histories that it adds.
-  for (const earlier of found.keys()) {
+  for (const earlier of followsReplacements ? found.keys() : []) {
     const timelines = timelinesOf(earlier);
     for (const later of histories) {
       const replacesIt = epochOf(later)?.replaces.some(({ timeline }) => timelines.includes(timeline));

@@ -76,6 +76,8 @@ interface BackupSource {
   readonly replacesData?: boolean | undefined;
   /** Whether the restored member is known to have a cluster secret. */
   readonly hasClusterSecret?: boolean | undefined;
+  /** Whether it will find a trust record in the backup that its current secret has sealed. */
+  readonly hasTrustRecord?: boolean | undefined;
   /** The data directory on the disk that receives the database. */
   readonly beside?: Inventory;
 }
@@ -232,6 +234,7 @@ async function laterTrustOf(
     catalog,
     plan,
     hasClusterSecret,
+    hasTrustRecord,
   }: BackupSource & Pick<Restored, "catalog" | "plan">,
   backend: Backend,
 ): Promise<LaterTrust | undefined> {
@@ -246,7 +249,8 @@ async function laterTrustOf(
   if (auth.trust.isEmpty && !hasClusterSecret) return undefined;
 
   const restored = { history: plan.history, afterIndex: backend.position.appliedIndex };
-  return readLaterTrust(target, catalog, restored, auth);
+  // An evicted host may have written another history. The record has what the honest ones add, and cannot be forged.
+  return readLaterTrust(target, catalog, restored, auth, { followsReplacements: !hasTrustRecord });
 }
 
 /** @throws Error if the restored state is earlier than `revisionMin`, whatever the target's names say, or has other voters. */

@@ -140,7 +140,8 @@ export async function tlsFrom(settings: TlsSettings): Promise<Pick<ClientOptions
 
 async function issueForRoot(file: string) {
   const { issueForCtl } = await import("../../transport/tls/client-certificates.ts");
-  return issueForCtl(file);
+  const { retiredOnHost } = await import("../../server/trust/trust-record.ts");
+  return issueForCtl(file, await retiredOnHost(file));
 }
 
 type Credentials = Pick<ClientOptions, "user" | "token">;

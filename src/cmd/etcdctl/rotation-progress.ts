@@ -1,4 +1,4 @@
-/** Who still uses the old cluster secret during a rotation, for `ctl status` and `rotate --finish`. */
+/** The hosts and users whose secret or certificates need an operator, for `ctl status` and `rotate --finish`. */
 import type { MemberState } from "../../codec/gen/plain.ts";
 
 export const memberNameOf = ({ member }: MemberState): string => member!.name || member!.ID.toString(16);
@@ -30,7 +30,7 @@ export function rotationNotices(states: readonly MemberState[]): string[] {
     {
       names: oldUsers,
       title: "Users with an old certificate",
-      remedy: "install files from `etclite utl cert USER --out DIR`",
+      remedy: "replace each with its own files from `etclite utl cert USER --out DIR`, or revoke it",
     },
   ];
   const remaining = groups
@@ -43,4 +43,24 @@ export function rotationNotices(states: readonly MemberState[]): string[] {
     "`etclite rotate --finish` makes clients reconnect with their new files, and retires the old secret.",
   ];
   return [sentences.join(" ")];
+}
+
+/** Names the users whose certificates expire soon, or have come back with a restore. */
+export function certificateNotices(states: readonly MemberState[]): string[] {
+  const usersIn = (list: "expiring_users" | "restored_users") =>
+    [...new Set(states.flatMap(({ secret }) => secret?.[list] ?? []))].sort().join(", ");
+  const expiring = usersIn("expiring_users");
+  const restored = usersIn("restored_users");
+
+  const notices: string[] = [];
+  if (expiring !== "")
+    notices.push(`Users whose certificate expires within 30 days, or has expired: ${expiring}.`);
+  if (restored !== "") {
+    notices.push(
+      `A restore has brought back certificates of ${restored}, and no host or backup has a record of them. They work even if they were ` +
+        "revoked later, or their cluster secret was retired. Review `etclite ctl cert list`, and end this notice with `cert revoke` or " +
+        "`cert add` for each, or with `etclite rotate`.",
+    );
+  }
+  return notices;
 }

@@ -14,9 +14,15 @@ import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";
 import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
+import {
+  certificateRow,
+  type KnownCertificate,
+  restoredCertificateOf,
+} from "../../state/auth/trust-state.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
+import type { MetaChange } from "../../storage/backend/backend.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { goFileError } from "./exit-codes.ts";
 import { rejectNonSnapshot, verifyHash } from "./hash-trailer.ts";
@@ -28,10 +34,15 @@ interface SnapshotSource {
   readonly bumpRevision: number;
 }
 
+export interface RestoredSnapshot extends Imported {
+  /** The client certificates that the snapshot lists. */
+  readonly certificates: readonly KnownCertificate[];
+}
+
 export type RestoreOptions = SnapshotSource & NewMemberOptions;
 
 /** @throws Error with a message for the operator if the snapshot cannot be restored. */
-export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
+export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<RestoredSnapshot> {
   const { snapshotPath, dataDir } = options;
   await rejectNonEmpty(dataDir);
   const paths = {
@@ -41,7 +52,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
     "store-dir": join(memberDirOf(dataDir), names.database),
   };
   logger.info("restoring snapshot", paths);
-  let imported: Imported | undefined;
+  let imported: RestoredSnapshot | undefined;
   const local = await createMemberDir(options, logger, async (dir, createCluster) => {
     const cluster = createCluster();
     imported = await importSnapshot(options, dir, logger, {
@@ -65,11 +76,23 @@ export async function importSnapshot(
   dir: string,
   logger: Logger,
   newCluster: Pick<ImportOptions, "index" | "term" | "rows"> = {},
-): Promise<Imported> {
+): Promise<RestoredSnapshot> {
   const file = await openSnapshot(source);
   const report = progressReporter({ clock: systemClock, logger });
+
+  // A certificate may have been revoked since. It is flagged until a host's or the backup's record decides.
+  const certificates: KnownCertificate[] = [];
+  const mapRow = (row: MetaChange) => {
+    const certificate = restoredCertificateOf(row);
+    if (certificate === undefined) return row;
+
+    certificates.push(certificate);
+    return certificateRow(certificate);
+  };
+
   const options: ImportOptions = {
     ...newCluster,
+    mapRow,
     skipBuckets: memberBuckets,
     bumpRevision: source.bumpRevision,
     onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
@@ -80,7 +103,7 @@ export async function importSnapshot(
   );
   const { ignoredBuckets } = imported;
   if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
-  return imported;
+  return { ...imported, certificates };
 }
 
 /**

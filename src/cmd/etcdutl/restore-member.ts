@@ -17,11 +17,10 @@ import type { NewSharedLog } from "./restore-shared-log.ts";
 import { newMemberFlags } from "./snapshot-restore-flags.ts";
 
 export type RestoreDestination = (NewMemberOptions | NewSharedLog) & {
-  /** `backup-to` and `backup-key-file` of the configuration file; empty if there is none. */
+  /** These settings of the configuration file; empty if there is none. */
   readonly backupTo: string;
   readonly backupKeyFile: string;
-  /** Whether that file sets `cluster-secret-file`. */
-  readonly hasClusterSecret: boolean;
+  readonly clusterSecretFile: string;
 };
 
 /**
@@ -33,14 +32,13 @@ export async function restoreDestinationOf({ flags, output }: CommandCall): Prom
   const setting = (flag: string, configured: string | undefined): string =>
     configured === undefined || flags.isGiven(flag) ? flags.string(flag) : configured;
 
-  const { backupTo = "", backupKeyFile = "" } = config ?? {};
-  const hasClusterSecret = Boolean(config?.clusterSecretFile);
+  const { backupTo = "", backupKeyFile = "", clusterSecretFile = "" } = config ?? {};
 
   const sharedLog = setting("shared-log", config?.sharedLog);
   if (sharedLog !== "") {
     checkSharedLog(sharedLog, flags);
     const passwordFile = setting("shared-log-password-file", config?.sharedLogPasswordFile);
-    return { sharedLog, passwordFile, backupTo, backupKeyFile, hasClusterSecret };
+    return { sharedLog, passwordFile, backupTo, backupKeyFile, clusterSecretFile };
   }
 
   if (flags.isGiven("shared-log-password-file"))
@@ -82,7 +80,7 @@ export async function restoreDestinationOf({ flags, output }: CommandCall): Prom
     initialClusterToken: setting("initial-cluster-token", config?.initialClusterToken),
     backupTo,
     backupKeyFile,
-    hasClusterSecret,
+    clusterSecretFile,
   };
 }
 

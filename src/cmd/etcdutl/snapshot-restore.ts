@@ -1,5 +1,6 @@
 /** `etcdutl snapshot restore`: validates the flags and restores a data directory or a shared log. */
 import type { CommandCall } from "../flags/command.ts";
+import { describeRestoredTrust } from "./describe-trust.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 import { importSnapshot, restoreDataDir } from "./restore-data-dir.ts";
@@ -26,11 +27,14 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
       bumpRevision: Number(bumpRevision),
     };
     const logger = loggerTo(output);
-    if ("sharedLog" in options) {
-      await createSharedLog(options, logger, (dir) => importSnapshot(options, dir, logger));
-      return ExitCode.success;
-    }
-    await restoreDataDir(options, logger);
+    const { certificates } =
+      "sharedLog" in options
+        ? await createSharedLog(options, logger, (dir) => importSnapshot(options, dir, logger))
+        : await restoreDataDir(options, logger);
+    for (const line of await describeRestoredTrust(certificates, options.clusterSecretFile))
+      output.out(`${line}\n`);
+    if ("sharedLog" in options) return ExitCode.success;
+
     const mayReuseToken =
       !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;
     if (options.initialCluster.size > 1 && mayReuseToken) {

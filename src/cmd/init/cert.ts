@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { Client } from "../../client/client.ts";
 import { addCertificate, revokeCertificate, trustStatus } from "../../client/methods/explore.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { retiredOnHost } from "../../server/trust/trust-record.ts";
 import { issueForCtl, listEntryOf } from "../../transport/tls/client-certificates.ts";
 import { type IsRetired, issueFromSecret } from "../../transport/tls/cluster-secret.ts";
 import { lastMs, plausibleFromMs } from "../../transport/tls/issue.ts";
@@ -37,7 +38,7 @@ export async function cert(call: CommandCall): Promise<void> {
   const order = { secretFile, user, untilMs, dir };
 
   const isOffline = flags.bool("offline");
-  if (isOffline) await writeFiles(order, await issueFor(order));
+  if (isOffline) await writeFiles(order, await issueFor(order, await retiredOnHost(secretFile)));
   else await issueAndAdd(order, await endpointsFor(call));
 
   const until = new Date(untilMs).toISOString().slice(0, 10);
@@ -78,7 +79,7 @@ async function endpointsFor(call: CommandCall): Promise<readonly string[]> {
   return endpointsOf(readHostConfig(configFileOf(call)));
 }
 
-const issueFor = ({ secretFile, user, untilMs }: Order, isRetired?: IsRetired): Promise<IssuedPems> =>
+const issueFor = ({ secretFile, user, untilMs }: Order, isRetired: IsRetired): Promise<IssuedPems> =>
   issueFromSecret(secretFile, "client", { name: { CN: user }, usages: ["clientAuth"], untilMs }, isRetired);
 
 function writeFiles({ user, dir }: Order, { ca, cert, key }: IssuedPems): Promise<void> {
@@ -92,7 +93,8 @@ function writeFiles({ user, dir }: Order, { ca, cert, key }: IssuedPems): Promis
 
 /** The files are written last, so an interruption leaves at most a listed certificate whose key no longer exists. */
 async function issueAndAdd(order: Order, endpoints: readonly string[]): Promise<void> {
-  const client = new Client({ endpoints, tls: await issueForCtl(order.secretFile) });
+  const isRecorded = await retiredOnHost(order.secretFile);
+  const client = new Client({ endpoints, tls: await issueForCtl(order.secretFile, isRecorded) });
   const options = { timeoutMs, failsOver: true };
   const explain = (cause: unknown): never => {
     throw new Error(
@@ -102,7 +104,10 @@ async function issueAndAdd(order: Order, endpoints: readonly string[]): Promise<
 
   try {
     const { retired } = await client.unary(trustStatus, {}, options).catch(explain);
-    const issued = await issueFor(order, (id) => retired.some((secret) => secret.id === id));
+    const issued = await issueFor(
+      order,
+      (id) => isRecorded(id) || retired.some((secret) => secret.id === id),
+    );
     const certificate = listEntryOf(new X509Certificate(issued.cert));
     await client.unary(addCertificate, { certificate }, options).catch(explain);
 

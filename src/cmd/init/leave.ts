@@ -11,7 +11,7 @@ import { messageOf } from "../../lib/caught.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { hasMember } from "../../server/known-members.ts";
-import { retiredRecordOf } from "../../transport/tls/retired-record.ts";
+import { trustRecordOf } from "../../server/trust/trust-record.ts";
 import { carriedFiles, tokenRecordName } from "../etcdctl/cluster-setup.ts";
 import {
   endpointsOf,
@@ -197,5 +197,5 @@ async function deleteFiles(host: HostConfig): Promise<void> {
     if (isOwn) await rm(join(dir, name), { force: true });
   }
   await rm(join(dir, tokenRecordName), { force: true });
-  await rm(retiredRecordOf(host.clusterSecretFile), { force: true });
+  await rm(trustRecordOf(host.clusterSecretFile), { force: true });
 }

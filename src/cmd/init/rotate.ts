@@ -6,6 +6,7 @@ import type { MemberState } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { hasMember, parseMembers } from "../../server/known-members.ts";
+import { readHostTrust } from "../../server/trust/trust-record.ts";
 import {
   crossCertificatesMax,
   evictionIdOf,
@@ -15,7 +16,6 @@ import {
   type SecretFile,
   secretIdOf,
 } from "../../transport/tls/cluster-secret.ts";
-import { readRetiredIds } from "../../transport/tls/retired-record.ts";
 import {
   currentIdOf,
   finishRotation,
@@ -36,6 +36,7 @@ import { configFileOf } from "./configure-host.ts";
 import { connectAsRoot } from "./connect.ts";
 import { printToken } from "./current-token.ts";
 import { replaceOwnedFile } from "./files.ts";
+import { stolenCredentials } from "./stolen-credentials.ts";
 
 /** A member waits up to 6 s for each peer that does not respond. */
 const timeoutMs = 15_000;
@@ -244,29 +245,32 @@ function obstaclesToFinish(file: SecretFile, states: readonly MemberState[]): st
     ),
     ...oldUsers.map(
       (user) =>
-        `the user ${user} has an old certificate: install files from \`etclite utl cert ${user} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
+        `the user ${user} has an old certificate: replace each with its own files from \`etclite utl cert ${user} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
     ),
   ];
 }
 
 interface LocalView {
   readonly members: readonly { readonly name: string; readonly isLearner?: boolean }[];
-  /** From the host's record if its member does not respond. */
+  /** From the host's record, and from its member if that responds. */
   readonly retiredIds: readonly string[];
 }
 
 /** Queries only this host's member, because the evicted host can impersonate its peers. */
 async function localViewOf(host: HostConfig): Promise<LocalView> {
+  const recorded = await readHostTrust(host.clusterSecretFile);
+  const recordedIds = recorded.retired().map(({ id }) => id);
+
   const query = async (client: Client) => {
     const state = await client.unary(explore.clusterState, { alone: true }, { timeoutMs: localTimeoutMs });
     return {
       members: state.members.map(({ member }) => member!),
-      retiredIds: await retiredIdsOf(client, true),
+      retiredIds: [...recordedIds, ...(await retiredIdsOf(client, true))],
     };
   };
   return withClient(host, localMemberOf(host).clientUrls, query).catch(async () => ({
     members: await knownMembers(host),
-    retiredIds: await readRetiredIds(host.clusterSecretFile),
+    retiredIds: recordedIds,
   }));
 }
 
@@ -296,7 +300,7 @@ async function evict(rotation: Rotation, names: readonly string[]): Promise<void
       `${host.name} already has a secret that evicts ${evicted.join(", ")}. If that secret was stolen too, add --force.\n`,
     );
   } else {
-    if (!plan.keepsQuorum && !call.flags.bool("force")) throw new Error(quorumLossMessage(host, evicted));
+    if (!call.flags.bool("force")) requireNoObstacle(host, plan);
 
     const next = startEviction(file, evicted, kept);
     await replaceOwnedFile(host.clusterSecretFile, formatSecretFile(next));
@@ -374,6 +378,20 @@ function planEviction(
   return { isRepeated, evicted, kept, unlisted, keepsQuorum };
 }
 
+/** --force overrides all obstacles, so one error must name them all. */
+function requireNoObstacle(host: HostConfig, { evicted, keepsQuorum }: EvictionPlan): void {
+  const obstacles = keepsQuorum ? [] : [quorumLossMessage(host, evicted)];
+
+  const rootCredentials = stolenCredentials(host).filter(({ grantsRoot }) => grantsRoot);
+  if (rootCredentials.length > 0) {
+    const list = rootCredentials.map(({ remedy }) => `- ${remedy}\n`).join("");
+    obstacles.push(
+      `${evicted.join(", ")} would remain root, with credentials that a new secret does not replace:\n${list}Then run this again with --force`,
+    );
+  }
+  if (obstacles.length > 0) throw new Error(obstacles.join(".\nAlso, "));
+}
+
 const forcedStart = 'restart this member once with "force-new-cluster: true" in its configuration file';
 
 function quorumLossMessage({ settings }: HostConfig, evicted: readonly string[]): string {
@@ -387,10 +405,8 @@ function quorumLossMessage({ settings }: HostConfig, evicted: readonly string[])
   return `the cluster has no quorum without ${names}. Run this again with --force, and then ${forcedStart}. Writes stop until then`;
 }
 
-function stepsAfterEviction(
-  { name, settings }: HostConfig,
-  { kept, unlisted, keepsQuorum }: EvictionPlan,
-): string {
+function stepsAfterEviction(host: HostConfig, { kept, unlisted, keepsQuorum }: EvictionPlan): string {
+  const { name, settings } = host;
   const steps: string[] = [];
 
   const others = [...kept.filter((other) => other !== name), ...unlisted];
@@ -413,8 +429,8 @@ function stepsAfterEviction(
     'Restart each client with new files from "etclite utl cert USER --out DIR", including ca.crt.',
     'To replace the evicted host, run "etclite join --name NAME --start" with this token on a new one.',
     "Review the users, the roles and the data, and change all passwords and the secrets that are stored as values.",
+    ...stolenCredentials(host).map(({ remedy }) => remedy),
   );
-  if (settings["backup-to"]) steps.push("Replace the backup target's credentials, and the backup key.");
 
   const lines = steps.map((step, at) => `${at + 1}. ${step}\n`);
   return `What remains:\n${lines.join("")}`;

@@ -8,6 +8,8 @@ import type { AuthState } from "../../state/auth/auth-state.ts";
 import type { TokenIdentity } from "../../state/auth/caller.ts";
 import { type Caller, rootName } from "../../state/auth/caller.ts";
 import type { TrustState } from "../../state/auth/trust-state.ts";
+import type { Cluster } from "../../state/membership/cluster.ts";
+import type { RemoteEnd } from "../../transport/admission/credentials.ts";
 import { OpenStreams } from "./open-streams.ts";
 import type {
   PasswordHasher,
@@ -36,6 +38,21 @@ export interface LocalTrust {
   refresh(): Promise<void>;
   /** Whether the key of a token that was valid earlier is still trusted. */
   trustsKeyOf(token: string): boolean;
+  /** Whether the remote end has proved that it holds the member's current secret, as `etclite ctl` on a host does. */
+  holdsSecret(remote: RemoteEnd): boolean;
+  /** Resolves when the host's record has everything that the member knows. Never rejects. */
+  record(): Promise<void>;
+}
+
+/**
+ * Returns the URL of a peer that may be etcd, which would exit on a change of the trust state. etcd cannot connect with a
+ * certificate from the secret, but it can without TLS.
+ */
+export function possibleEtcdUrl(cluster: Cluster, { allowsEtcdPeers }: LocalTrust): string | undefined {
+  if (!allowsEtcdPeers) return undefined;
+
+  const peers = cluster.members().filter(({ id }) => id !== cluster.localId);
+  return peers.flatMap(({ peerUrls }) => peerUrls).find((url) => /^(http|unix):/.test(url));
 }
 
 export interface TrustHost extends Pick<TokenHost, "linearizable"> {

@@ -23,6 +23,8 @@ export interface RemoteEnd {
    * has no common name.
    */
   readonly certificateCommonName?: string | undefined;
+  /** Set with `certificateCommonName`. A revocation destroys it at once, but its calls are cancelled only in a later iteration. */
+  readonly socket?: { readonly destroyed: boolean } | undefined;
 }
 
 /** The size of all names and values, in bytes. */

@@ -12,10 +12,12 @@ export function plainPeer(socket: Socket, unixPath: string | undefined): Peer {
  * set, which requires a verified certificate.
  */
 export function securePeer(socket: TLSSocket, unixPath: string | undefined, usesCommonName: boolean): Peer {
+  const certificateCommonName = usesCommonName ? commonNameOf(socket) : undefined;
   return {
     address: unixPath ?? addressOf(socket),
     secure: true,
-    certificateCommonName: usesCommonName ? commonNameOf(socket) : undefined,
+    certificateCommonName,
+    socket: certificateCommonName === undefined ? undefined : socket,
   };
 }
 

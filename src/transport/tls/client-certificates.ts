@@ -1,6 +1,6 @@
 /** Client certificates from a cluster secret. */
 import type { X509Certificate } from "node:crypto";
-import { issueFromSecret, issuerSecretIdOf } from "./cluster-secret.ts";
+import { type IsRetired, issueFromSecret, issuerSecretIdOf } from "./cluster-secret.ts";
 
 /** Only a holder of the secret can sign this name, and no command writes such a certificate to a file. */
 const ctlName = { CN: "root", O: "etclite ctl" } as const;
@@ -9,8 +9,8 @@ const ctlName = { CN: "root", O: "etclite ctl" } as const;
  * Issues the certificate with which a command connects as root. Members accept it although it is not in their list.
  * @throws Error as `issueFromSecret` does.
  */
-export const issueForCtl = (secretFile: string) =>
-  issueFromSecret(secretFile, "client", { name: ctlName, usages: ["clientAuth"] });
+export const issueForCtl = (secretFile: string, isRetired?: IsRetired) =>
+  issueFromSecret(secretFile, "client", { name: ctlName, usages: ["clientAuth"] }, isRetired);
 
 export function isForCtl({ subject }: X509Certificate): boolean {
   const attributes = (subject ?? "").split("\n");

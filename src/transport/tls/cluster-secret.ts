@@ -3,7 +3,6 @@ import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Cert
 import { readFile, stat } from "node:fs/promises";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { algorithm, type CertificateRequest, issue, type Subject } from "./issue.ts";
-import { readRetiredIds } from "./retired-record.ts";
 import type { IssuedPems, TlsSettings } from "./tls-settings.ts";
 
 const secretPrefix = "etclite-secret-1:";
@@ -18,7 +17,7 @@ interface SecretHistory {
   /** The number of rotations since `init`, including evictions. */
   readonly rotations: number;
   readonly evictions: number;
-  /** The IDs of earlier secrets that are no longer in the file, the latest first. */
+  /** The IDs of earlier secrets that are no longer in the file, the latest first. A member treats them as retired. */
   readonly retiredIds: readonly string[];
   /** The client CAs' cross-certificates in PEM format, from the file's oldest secret backwards. */
   readonly chain: readonly string[];
@@ -136,6 +135,9 @@ const derive = (secret: Uint8Array, label: string, bytes: number): Buffer =>
 /** The HS256 key of auth tokens. */
 export const tokenKeyOf = (secret: Uint8Array): Uint8Array => derive(secret, "token key", 32);
 
+/** The AES-256 key of trust records. */
+export const recordKeyOf = (secret: Uint8Array): Uint8Array => derive(secret, "trust record key", 32);
+
 /** 12 hex digits, which are public: they are part of the CAs' names. */
 export const secretIdOf = (secret: Uint8Array): string => derive(secret, "ID", 6).toString("hex");
 
@@ -202,7 +204,7 @@ export async function crossCertificatesOf(file: SecretFile, side: TlsSettings["s
 
 /**
  * Issues a certificate with a new key from the current secret, whose ID is `secretId`. `cert` includes the cross-certificates,
- * and `ca` has the CA of each of `trustedSecrets`, except one that the host has recorded as retired.
+ * and `ca` has the CA of each of `trustedSecrets`.
  * @throws Error as `readSecretFile` does.
  */
 export async function issueFromSecret(
@@ -212,8 +214,7 @@ export async function issueFromSecret(
   isRetired: IsRetired = () => false,
 ): Promise<IssuedPems & { readonly secretId: string }> {
   const file = await readSecretFile(path);
-  const recordedIds = file.secrets.length > 1 ? await readRetiredIds(path) : [];
-  const trusted = trustedSecrets(file.secrets, (id) => isRetired(id) || recordedIds.includes(id));
+  const trusted = trustedSecrets(file.secrets, isRetired);
   const authorities = await Promise.all(trusted.map((secret) => authorityOf(secret, side)));
 
   const ca: string[] = [];

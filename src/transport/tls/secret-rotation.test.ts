@@ -118,6 +118,13 @@ describe("join", () => {
     assert.throws(() => afterJoin(evicting, rotating), /superseded/);
   });
 
+  it("does not retire the other secret of two simultaneous rotations, which a majority may use", async () => {
+    const first = initial();
+    const both = [await startRotation(first), await startRotation(first)];
+    const [loser, winner] = both.sort((a, b) => (currentIdOf(a) < currentIdOf(b) ? -1 : 1));
+    assert.deepEqual(afterJoin(loser!, winner!).retiredIds, []);
+  });
+
   it("accepts exactly one of two simultaneous evictions", () => {
     const first = initial();
     const [loser, winner] = [startEviction(first, ["c"]), startEviction(first, ["c"])].sort((a, b) =>

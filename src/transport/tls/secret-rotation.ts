@@ -96,7 +96,10 @@ export function secretFileAfterJoin(existingText: string, offeredText: string): 
       `the token's secret (${offeredId}) is superseded by this host's (${existingId}): run \`etclite utl join-token\` here, and \`etclite join\` with that token on the other hosts`,
     );
   }
-  if (unknownIds.length === 0) return offeredText;
+
+  // Of two simultaneous rotations, a majority may still use the other secret. Retiring it now would lose the quorum.
+  const isUnfinished = offered.secrets.length > 1;
+  if (unknownIds.length === 0 || isUnfinished) return offeredText;
 
   // The token's host has not seen these secrets, and the cluster must retire them too.
   return formatSecretFile({ ...offered, retiredIds: limited([...offered.retiredIds, ...unknownIds]) });

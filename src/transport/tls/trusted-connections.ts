@@ -9,7 +9,7 @@ import { issuerSecretIdOf } from "./cluster-secret.ts";
 import { certificatesIn } from "./read-pem.ts";
 import type { CaOption, ConnectionTrust, TlsSettings } from "./tls-settings.ts";
 
-/** The replicated trust state, as far as this member has applied it. */
+/** The trust state, as far as this member knows it. */
 export interface TrustPolicy {
   isRetired(secretId: string): boolean;
   /** Whether the cluster has this certificate in its list. */
@@ -23,6 +23,7 @@ export interface TrustedConnection {
   readonly address: string;
   /** Empty for a peer. */
   readonly user: string;
+  readonly serial: string;
   /** The secret that the certificate names as its issuer. */
   readonly secretId: string;
   /** Whether the certificate is one that a command has issued in memory. */
@@ -31,7 +32,6 @@ export interface TrustedConnection {
 
 interface Tracked extends TrustedConnection {
   readonly certificate: X509Certificate;
-  readonly serial: string;
   /** The secrets that were trusted in the handshake. A cross-certificate from any of them may have admitted it. */
   readonly handshakeIds: readonly string[];
   /** Whether the secret `secretId` has signed the certificate itself. Undefined until this member has that secret. */
@@ -45,7 +45,8 @@ export class TrustedConnections implements ConnectionTrust {
   readonly #side: TlsSettings["side"];
   readonly #policy: TrustPolicy;
   readonly #logger: Logger;
-  readonly #open = new Set<Tracked>();
+  /** Keyed by socket. */
+  readonly #open = new Map<object, Tracked>();
   /** The serial numbers of the peers' latest certificates, oldest first. */
   readonly #knownPeers = new Set<string>();
   readonly #onRotation = new Set<() => void>();
@@ -70,7 +71,13 @@ export class TrustedConnections implements ConnectionTrust {
 
   /** The open connections that have presented a certificate. */
   list(): TrustedConnection[] {
-    return [...this.#open];
+    return [...this.#open.values()];
+  }
+
+  /** Whether the connection has a command's certificate, which this member's current secret has signed. */
+  isCurrentCtl(socket: object): boolean {
+    const connection = this.#open.get(socket);
+    return connection?.isCtl === true && connection.isSigned === true && connection.secretId === this.#ownId;
   }
 
   /** Calls `listener` when this member or a peer starts to use another secret, so that open connections depend on an earlier one. */
@@ -98,8 +105,8 @@ export class TrustedConnections implements ConnectionTrust {
     if (rejection !== undefined || socket.destroyed) return rejection;
 
     if (this.#side === "peer") this.#notePeer(connection);
-    this.#open.add(connection);
-    socket.once("close", () => this.#open.delete(connection));
+    this.#open.set(socket, connection);
+    socket.once("close", () => this.#open.delete(socket));
     return undefined;
   }
 
@@ -121,12 +128,12 @@ export class TrustedConnections implements ConnectionTrust {
     this.#wasRetired = isRetired;
 
     const closed = new Map<string, number>();
-    for (const connection of this.#open) {
+    for (const connection of this.#open.values()) {
       // A connection keeps the identity, or the lack of one, with which it was admitted.
       const reason = hasChanged ? "this member's cluster secret was retired" : this.#rejectionOf(connection);
       if (reason === undefined) continue;
 
-      this.#open.delete(connection);
+      this.#open.delete(connection.socket);
       connection.socket.destroy();
       closed.set(reason, (closed.get(reason) ?? 0) + 1);
     }

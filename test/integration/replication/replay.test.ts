@@ -13,7 +13,7 @@ import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { authenticate } from "../../../src/state/requests/auth/authenticate.ts";
 import { authDisable } from "../../../src/state/requests/auth/disable.ts";
 import { authEnable } from "../../../src/state/requests/auth/enable.ts";
-import { certificateAdd, secretsRetire } from "../../../src/state/requests/auth/trust.ts";
+import { certificateAdd, mergeProposal } from "../../../src/state/requests/auth/trust.ts";
 import { authUserAdd } from "../../../src/state/requests/auth/user-add.ts";
 import { authUserGrantRole } from "../../../src/state/requests/auth/user-grant-role.ts";
 import { proposalOf } from "../../../src/state/requests/message-kind.ts";
@@ -106,7 +106,9 @@ for (const [name, start] of Object.entries({ Raft: raftLog, "a shared log": onSh
       await until(follower.server.proposeAndWait(proposalOf(certificateAdd, certificate)));
     }
     await until(
-      follower.server.proposeAndWait(proposalOf(secretsRetire, { ids: [retired], successor: current })),
+      follower.server.proposeAndWait(
+        mergeProposal({ retired: [{ id: retired, successor: current }], certificates: [] }, current),
+      ),
     );
     isolated.clear();
     await leader.pass(1_500);

@@ -42,7 +42,7 @@ const issueFor = (
   file: string,
   user: string,
   side: "client" | "peer" = "client",
-  untilMs = Date.now() + 3_600_000,
+  untilMs = Date.now() + 100 * 86_400_000,
 ) => issueFromSecret(file, side, { name: { CN: user }, usages: ["clientAuth"], untilMs });
 
 describe("a cluster secret file", () => {

@@ -1,13 +1,15 @@
 /** Revocation and retirement in a cluster with a cluster secret, as clients observe them. The members run in this process. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect } from "node:tls";
+import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
+import { backupRecords } from "../../../src/backup/trust-records.ts";
 import { Client, type ClientOptions } from "../../../src/client/client.ts";
 import { retireSecrets } from "../../../src/client/methods/explore.ts";
 import { put, range } from "../../../src/client/methods/kv.ts";
@@ -72,15 +74,20 @@ class Host {
 
   static async start(secret: string, options: EtcdOptions = { memory: true }): Promise<Host> {
     const host = new Host(secret, await freePort());
-    host.#server = await Etcd.start({
-      ...options,
-      clusterSecretFile: host.secretFile,
-      listenClientUrls: host.url,
-      bcryptCost: 4,
-      onLog: (line) => host.log.push(line),
-    });
+    await host.run(options);
     cleanUps.push(() => host.stop());
     return host;
+  }
+
+  /** Starts a member with the host's secret file and trust record. */
+  async run(options: EtcdOptions): Promise<void> {
+    this.#server = await Etcd.start({
+      ...options,
+      clusterSecretFile: this.secretFile,
+      listenClientUrls: this.url,
+      bcryptCost: 4,
+      onLog: (line) => this.log.push(line),
+    });
   }
 
   stop(): Promise<void> {
@@ -200,6 +207,7 @@ describe("a client certificate", () => {
 
     assert.deepEqual(await Promise.all(watches.map(({ next }) => next())), [false, true]);
     await Promise.all([idle.closed, webSocket.closed]);
+    assert.match((await host.tryCtl("cert", "add", leaked.file)).err, /is revoked: issue a new one/);
     assert.deepEqual([await host.accepts(leaked), await host.accepts(kept)], [false, true]);
     assert.match(await host.ctl("cert", "list"), /^[\da-f]{32}, root, secret \w{12}, expires \S+\n$/);
   });
@@ -285,7 +293,6 @@ describe("a retired secret", () => {
       );
       const readFile = () => parseSecretFile(readFileSync(host.secretFile, "utf8"), "");
       await (await host.rootClient()).unary(retireSecrets, { ids: [evictionIdOf(readFile().secrets[0]!)] });
-      await eventually("the retirement is recorded", () => existsSync(`${host.secretFile}.retired.json`));
 
       // The host's member has no client URL that responds.
       const configFile = newPath("etclite.yml");
@@ -344,6 +351,38 @@ describe("a retired secret", () => {
 
     assert.equal(await forgedWatch.next(), false);
     assert.equal(await host.accepts(forged), false);
+  });
+});
+
+describe("an eviction", () => {
+  it("is refused while the evicted host would remain root, and names the setting", slow, async () => {
+    const host = new Host(generateSecret(), 0);
+    const members = ["a", "b", "c"].map((name, at) => `${name}=https://127.0.0.1:${at + 1}`);
+    const evict = async (setting: string, ...flags: string[]) => {
+      const configFile = newPath("etclite.yml");
+      const settings = `name: a\ninitial-cluster: ${members}\ncluster-secret-file: ${host.secretFile}\n${setting}\n`;
+      writeFileSync(configFile, settings);
+
+      const lines: string[] = [];
+      const output = { out() {}, err: (text: string) => void lines.push(text) };
+      const status = await runInit(["rotate", `--config-file=${configFile}`, "--evict=c", ...flags], output);
+      return `${status} ${lines.join("")}`;
+    };
+
+    const before = readFileSync(host.secretFile, "utf8");
+    const [signing, preshared] = await Promise.all([
+      evict("auth-token: jwt,sign-method=HS256,priv-key=/token.key"),
+      evict("auth-token: a-pre-shared-token-of-root"),
+    ]);
+    assert.match(signing, /^1 .*c would remain root.*signing key of auth-token/s);
+    assert.match(preshared, /^1 .*pre-shared token of auth-token/s);
+    assert.doesNotMatch(preshared, /token-of-root/);
+    assert.equal(readFileSync(host.secretFile, "utf8"), before);
+
+    assert.match(
+      await evict("auth-token: file:/token", "--force"),
+      /^0 .*What remains.*pre-shared token of auth-token/s,
+    );
   });
 });
 
@@ -459,4 +498,76 @@ describe("a restore", () => {
       }
     },
   );
+});
+
+describe("a snapshot from before a revocation", () => {
+  /** Returns a stopped host that has revoked one of two certificates, and issued a third, since the snapshot. */
+  async function afterRevocation(options: EtcdOptions = {}) {
+    const secret = generateSecret();
+    const host = await Host.start(secret, { ...options, dataDir: newPath("data") });
+    await addApp(host);
+    const revoked = await host.issue("app");
+    const kept = await host.issue("app");
+    const snapshot = newPath("snapshot");
+    await host.ctl("snapshot", "save", snapshot);
+
+    await host.ctl("cert", "revoke", revoked.file);
+    const later = await host.issue("app");
+    const accepted = (by: Host) => Promise.all([revoked, kept, later].map((one) => by.accepts(one)));
+    return { host, secret, snapshot, revoked, kept, accepted };
+  }
+
+  /** Resolves with the new data directory and the command's output. */
+  async function restore({ secretFile }: Host, snapshot: string) {
+    const dataDir = newPath("data");
+    const configFile = newPath("etclite.yml");
+    const urls =
+      "initial-advertise-peer-urls: http://localhost:2380\ninitial-cluster: default=http://localhost:2380";
+    writeFileSync(configFile, `${urls}\ndata-dir: ${dataDir}\ncluster-secret-file: ${secretFile}\n`);
+    return { dataDir, output: await utl("snapshot", "restore", snapshot, `--config-file=${configFile}`) };
+  }
+
+  it("is corrected by the host's record", slow, async () => {
+    const { host, snapshot, accepted } = await afterRevocation();
+    await host.stop();
+
+    const { dataDir, output } = await restore(host, snapshot);
+    assert.match(output, /stay revoked.*: 1 of app\.\n.*stay valid.*: 1 of app\.\nUsers/);
+    await host.run({ dataDir });
+    assert.deepEqual(await accepted(host), [false, true, true]);
+    assert.doesNotMatch(await host.ctl("status"), /restore/);
+  });
+
+  it("is corrected by the backup's record on a new host", slow, async () => {
+    const backupTo = newPath("backup");
+    const { host, secret, snapshot, accepted } = await afterRevocation({ backupTo, backupDelayMs: 100 });
+    await eventually("the backup has all three certificates", async () => {
+      const [record] = await backupRecords(new DirectoryTarget(backupTo)).load(parseSecretFile(secret, ""));
+      return record?.certificates.length === 3;
+    });
+    await host.stop();
+
+    const { dataDir } = await restore(new Host(secret, 0), snapshot);
+    const rebuilt = await Host.start(secret, { dataDir, backupTo });
+    assert.deepEqual(await accepted(rebuilt), [false, true, true]);
+  });
+
+  it("is reported by the command and by `status` if nothing knows better", slow, async () => {
+    const { host, secret, snapshot, revoked, kept, accepted } = await afterRevocation();
+    await host.stop();
+
+    const { dataDir, output } = await restore(new Host(secret, 0), snapshot);
+    assert.match(output, /work again even if they were revoked.*: 2 of app/);
+    const rebuilt = await Host.start(secret, { dataDir });
+    assert.deepEqual(await accepted(rebuilt), [true, true, false]);
+
+    // The host's own record must not confirm them.
+    await rebuilt.stop();
+    await rebuilt.run({ dataDir });
+    assert.match(await rebuilt.ctl("status"), /brought back certificates of app/);
+
+    await rebuilt.ctl("cert", "revoke", revoked.file);
+    await rebuilt.ctl("cert", "add", kept.file);
+    assert.doesNotMatch(await rebuilt.ctl("status"), /restore/);
+  });
 });

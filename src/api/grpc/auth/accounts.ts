@@ -41,6 +41,7 @@ export const userAddMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/UserAdd",
   access: "at apply",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: userAddHandler,
 };
 
@@ -60,6 +61,7 @@ export const userChangePasswordMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/UserChangePassword",
   access: "at apply",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: userChangePasswordHandler,
 };
 
@@ -80,6 +82,7 @@ export const roleAddMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/RoleAdd",
   access: "at apply",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages(authRoleAdd.schema, "AuthRoleAddResponse", async (request, call, bytes) => {
       checkName("role", request.name);

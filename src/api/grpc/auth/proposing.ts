@@ -3,6 +3,7 @@
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import type { MessageInit, MessageName } from "../../../codec/messages.ts";
+import { isAuthChange } from "../../../state/requests/auth/auth-kinds.ts";
 import { authDisable } from "../../../state/requests/auth/disable.ts";
 import { authEnable } from "../../../state/requests/auth/enable.ts";
 import { authRoleDelete } from "../../../state/requests/auth/role-delete.ts";
@@ -80,6 +81,7 @@ function proposingMethod<Input extends MessageName, Output extends MessageName, 
     path: `/etcdserverpb.Auth/${name}`,
     access: "at apply",
     learnerServes: "none",
+    needsLatestTrust: isAuthChange(kind),
     handler: (server) =>
       unaryList(server, kind.schema, output, async (request, call, bytes) => {
         const result = await proposedFor(server, call, { kind, request, bytes }).catch((error: unknown) => {

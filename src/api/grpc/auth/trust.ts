@@ -1,9 +1,11 @@
 /** The methods of the Explore service that read and change the trust state of a cluster with a cluster secret. */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
-import type { LocalTrust } from "../../../server/auth/authentication.ts";
-import { certificateAdd, certificateRevoke, secretsRetire } from "../../../state/requests/auth/trust.ts";
+import { type LocalTrust, possibleEtcdUrl } from "../../../server/auth/authentication.ts";
+import { countFacts, type TrustFacts, type TrustState } from "../../../state/auth/trust-state.ts";
+import { certificateAdd, certificateMessage, mergeProposal } from "../../../state/requests/auth/trust.ts";
 import { proposalOf } from "../../../state/requests/message-kind.ts";
+import type { GrpcCall } from "../../../transport/grpc.ts";
 import { proposedFor } from "../caller.ts";
 import { linearized, unaryList, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -17,14 +19,36 @@ function requireTrust({ auth, cluster }: RpcServer): LocalTrust {
   if (trust === undefined)
     throw rejection("this member has no cluster-secret-file: with your own CA, use --client-crl-file");
 
-  // etcd cannot connect with a certificate from the secret, but it can without TLS.
-  const peers = cluster.members().filter(({ id }) => id !== cluster.localId);
-  const plainUrl = peers.flatMap(({ peerUrls }) => peerUrls).find((url) => /^(http|unix):/.test(url));
-  if (plainUrl !== undefined && trust.allowsEtcdPeers)
+  const plainUrl = possibleEtcdUrl(cluster, trust);
+  if (plainUrl !== undefined)
     throw rejection(
       `the member at ${plainUrl} may be etcd, which would exit: first move all peer URLs to https`,
     );
   return trust;
+}
+
+/**
+ * Adds the facts that `factsIn` derives from the latest state, and resolves when this host's record has them too.
+ * @throws EtcdError, also those of `factsIn`.
+ */
+async function merge(
+  server: RpcServer,
+  call: GrpcCall,
+  factsIn: (state: TrustState, secretId: string) => TrustFacts,
+): Promise<void> {
+  const trust = requireTrust(server);
+  await trust.refresh();
+  await linearized(server);
+
+  const secretId = trust.secretIds[0]!;
+  const state = server.auth.state.trust;
+  const facts = factsIn(state, secretId);
+  await proposedFor(server, call, mergeProposal(facts, secretId));
+
+  const isIgnored = state.isRetired(secretId) && countFacts(state.newsIn(facts)) > 0;
+  if (isIgnored)
+    throw rejection(`this member's secret ${secretId} has just been retired: use another member`);
+  await trust.record();
 }
 
 const trustStatusMethod: RpcMethod = {
@@ -35,10 +59,7 @@ const trustStatusMethod: RpcMethod = {
     unaryList(server, "TrustStatusRequest", "TrustStatusResponse", async ({ serializable }) => {
       if (!serializable) await linearized(server);
       const { trust } = server.auth.state;
-      return {
-        retired: trust.retired().map(({ id, successor }) => ({ id, successor })),
-        certificates: trust.certificates().map((one) => ({ ...one, expiresMs: BigInt(one.expiresMs) })),
-      };
+      return { retired: trust.retired(), certificates: trust.certificates().map(certificateMessage) };
     }),
 };
 
@@ -46,10 +67,12 @@ const addCertificateMethod: RpcMethod = {
   path: "/etclitepb.Explore/AddCertificate",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages("AddCertificateRequest", "AddCertificateResponse", async ({ certificate }, call) => {
-      requireTrust(server);
+      const trust = requireTrust(server);
       await proposedFor(server, call, proposalOf(certificateAdd, certificate ?? {}));
+      await trust.record();
       return {};
     }),
 };
@@ -58,10 +81,10 @@ const revokeCertificateMethod: RpcMethod = {
   path: "/etclitepb.Explore/RevokeCertificate",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages("RevokeCertificateRequest", "RevokeCertificateResponse", async ({ serial }, call) => {
-      requireTrust(server);
-      await proposedFor(server, call, proposalOf(certificateRevoke, { serial }));
+      await merge(server, call, (state) => state.revocationOf(serial));
       return {};
     }),
 };
@@ -70,11 +93,10 @@ const retireSecretsMethod: RpcMethod = {
   path: "/etclitepb.Explore/RetireSecrets",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: (server) =>
     unaryMessages("RetireSecretsRequest", "RetireSecretsResponse", async ({ ids }, call) => {
-      const trust = requireTrust(server);
-      await trust.refresh();
-      await proposedFor(server, call, proposalOf(secretsRetire, { ids, successor: trust.secretIds[0]! }));
+      await merge(server, call, (state, secretId) => state.retirementOf(ids, secretId));
       return {};
     }),
 };

@@ -11,6 +11,7 @@ export const compactMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Compact",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: compactHandler,
 };
 

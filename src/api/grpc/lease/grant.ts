@@ -18,6 +18,7 @@ export const grantMethod: RpcMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseGrant",
   access: "in the handler",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: grantHandler,
 };
 

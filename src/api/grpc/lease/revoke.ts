@@ -15,6 +15,7 @@ export const revokeMethod: RpcMethod<LeaseSource> = {
   // Permission to delete the lease's keys is checked at apply time.
   access: "in the handler",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: revokeHandler,
 };
 

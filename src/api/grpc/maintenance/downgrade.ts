@@ -11,6 +11,7 @@ export const downgradeMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Downgrade",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: downgradeHandler,
 };
 

@@ -11,6 +11,7 @@ export const moveLeaderMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/MoveLeader",
   access: "root",
   learnerServes: "none",
+  needsLatestTrust: true,
   handler: moveLeaderHandler,
 };
 

@@ -26,6 +26,7 @@ export const alarmMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Alarm",
   access: (message) => (isList(message) ? "user" : "root"),
   learnerServes: "none",
+  needsLatestTrust: (message) => !isList(message),
   handler: alarmHandler,
 };
 

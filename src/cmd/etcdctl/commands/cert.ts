@@ -19,8 +19,10 @@ export async function list(call: CtlCall): Promise<undefined> {
     return;
   }
 
-  for (const { serial, user, secret_id, expires } of rows)
-    call.io.out(`${serial}, ${user}, secret ${secret_id}, expires ${expires}\n`);
+  for (const { serial, user, secret_id, expires, status } of rows) {
+    const note = status === "restored" ? ", restored from a snapshot" : "";
+    call.io.out(`${serial}, ${user}, secret ${secret_id}, expires ${expires}${note}\n`);
+  }
 }
 
 export async function revoke(call: CtlCall): Promise<undefined> {

@@ -14,7 +14,7 @@ import { memberEndpoints } from "../connect.ts";
 import { diagnose } from "../diagnose.ts";
 import { badArguments, Exit, ExitCode } from "../exit.ts";
 import { readHostConfig } from "../host-config.ts";
-import { memberNameOf, rotationNotices } from "../rotation-progress.ts";
+import { certificateNotices, memberNameOf, rotationNotices } from "../rotation-progress.ts";
 import { wrapped } from "../top-screen.ts";
 
 /** A member waits for its witness, and then for its peers. */
@@ -165,7 +165,7 @@ function summarize(replies: readonly Reply[]): Summary {
     verdict: verdictOf(problemCount, risk, members.length),
     members,
     failedEndpoints,
-    notices: [...rotationNotices(listed), ...listed.flatMap(settingNotices)],
+    notices: [...rotationNotices(listed), ...certificateNotices(listed), ...listed.flatMap(settingNotices)],
   };
 }
 

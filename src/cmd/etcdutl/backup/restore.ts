@@ -8,9 +8,13 @@ import {
   restoreStore,
   revisionBump,
 } from "../../../backup/restore/restore-backup.ts";
+import type { BackupTarget } from "../../../backup/target.ts";
+import { backupRecords } from "../../../backup/trust-records.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { readSecretFile } from "../../../transport/tls/cluster-secret.ts";
+import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
@@ -36,12 +40,15 @@ export async function restore(call: CommandCall): Promise<number> {
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
     const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : destination.backupKeyFile;
+    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"));
+    const { backupTo, clusterSecretFile } = destination;
     const source = {
-      target: await openTarget(from, keyFile, flags.bool("allow-plaintext")),
+      target,
       goal,
       timeline: flags.string("timeline") || flags.string("branch") || undefined,
       bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
-      hasClusterSecret: destination.hasClusterSecret,
+      hasClusterSecret: clusterSecretFile !== "",
+      hasTrustRecord: from === backupTo && (await hasTrustRecord(target.inner, clusterSecretFile)),
       replacesData: flags.bool("replace"),
     };
     if ("sharedLog" in destination) {
@@ -58,6 +65,15 @@ export async function restore(call: CommandCall): Promise<number> {
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
+}
+
+/** False also if the secret file is unusable, which the member reports when it starts. */
+async function hasTrustRecord(target: BackupTarget, secretFile: string): Promise<boolean> {
+  const file = await readSecretFile(secretFile).catch(() => undefined);
+  if (file === undefined) return false;
+
+  const records = await backupRecords(target).load(file);
+  return records.some(({ secretId }) => secretId === currentIdOf(file));
 }
 
 const isFile = (path: string): Promise<boolean> =>

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { MemberId } from "../../lib/ids.ts";
+import { evictedAmong, intrudersAmong } from "./eviction.ts";
+
+/**
+ * Each member is NAME:SECRET. The secret is empty if it does not respond, and "never" if it has never started. With "relayed", the first
+ * member responds at its URL.
+ */
+function reportsOf(members: string) {
+  return members.split(" ").map((text, at) => {
+    const [name = "", state = ""] = text.split(":");
+    const clientUrls = state === "never" ? [] : ["https://host:2379"];
+    const member = { id: BigInt(at) as MemberId, name, isLearner: false, peerUrls: [], clientUrls };
+    if (state === "" || state === "never") return { member };
+
+    const memberId = state === "relayed" ? 0n : member.id;
+    return { member, secret: { id: "new" }, status: { header: { memberId } } };
+  });
+}
+
+/** Both return positions. */
+const intruders = (members: string, listedNames: string) =>
+  intrudersAmong(reportsOf(members), "new", listedNames.split(" "))?.map(({ id }) => Number(id));
+const evicted = (members: string) =>
+  evictedAmong(reportsOf(members), "new", ["c"]).map(({ id }) => Number(id));
+
+describe("the member with an evicted name", () => {
+  it("is removed if it lacks the new secret", () => assert.deepEqual(evicted("a:new b: c:"), [2]));
+
+  it("is removed if another member responds at its URL", () =>
+    assert.deepEqual(evicted("a:new b:new c:relayed"), [2]));
+
+  it("stays if it has the new secret, or a restore has listed it", () => {
+    assert.deepEqual(evicted("a:new b:new c:new"), []);
+    assert.deepEqual(evicted("a:new b:new c:never"), []);
+  });
+});
+
+describe("the other members that an eviction removes", () => {
+  it("are not a listed host that is switched off, nor an unlisted one with the new secret", () =>
+    assert.deepEqual(intruders("a:new b: d:new", "a b"), []));
+
+  it("are not those that a restore has listed", () =>
+    assert.deepEqual(intruders("a:new b:new d:never", "a b"), []));
+
+  it("are those without a name, with an unlisted one, or with that of another host", () =>
+    assert.deepEqual(intruders("a:new b:new c:new d:new :never x: b:", "a b c d"), [4, 5, 6]));
+
+  it("are not chosen unless a quorum has responded", () =>
+    assert.equal(intruders("a:new b: d:", "a"), undefined));
+});

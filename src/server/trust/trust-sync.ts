@@ -1,0 +1,109 @@
+/** Passes what a member trusts on to its cluster and to the backup, and completes an eviction. */
+import { messageOf } from "../../lib/caught.ts";
+import type { Timer } from "../../lib/clock.ts";
+import { linearize } from "../../replication/log.ts";
+import { countFacts, type TrustFacts } from "../../state/auth/trust-state.ts";
+import { mergeProposal } from "../../state/requests/auth/trust.ts";
+import { possibleEtcdUrl } from "../auth/authentication.ts";
+import type { EtcdServer } from "../etcd-server.ts";
+import { Eviction } from "./eviction.ts";
+import type { MemberTrust } from "./member-trust.ts";
+import type { TrustRecords } from "./trust-record.ts";
+
+const pollIntervalMs = 250;
+const retryMs = 1_000;
+const backupRetryMs = 10_000;
+/** Keeps an entry at about 25 KB. */
+const certificatesPerEntry = 200;
+
+export interface BackupRecords extends TrustRecords {
+  /** Whether this member writes the backup now. */
+  isWriter(): boolean;
+}
+
+export interface TrustSyncOptions {
+  readonly server: EtcdServer;
+  readonly trust: MemberTrust;
+  readonly backup: BackupRecords | undefined;
+  /** Whether the peer port requires the secret. Otherwise no host can be evicted. */
+  readonly canEvict: boolean;
+}
+
+export class TrustSync {
+  readonly #options: TrustSyncOptions;
+  readonly #timers = new Map<string, Timer>();
+  /** The member's `MemberTrust.version` when it found that the cluster, or the backup, lacked nothing. */
+  #proposedVersion = -1;
+  #uploadedVersion = -1;
+  #isStopped = false;
+
+  constructor(options: TrustSyncOptions) {
+    this.#options = options;
+    const { server, trust, backup, canEvict } = options;
+
+    // Each task has its own timer, so that a target or a peer that hangs delays no other.
+    this.#repeat("merge", retryMs, () => this.#propose());
+    if (backup !== undefined) this.#repeat("upload", backupRetryMs, () => this.#upload(backup));
+    if (canEvict) {
+      const eviction = new Eviction(server, trust, (facts) => this.#merge(facts));
+      this.#repeat("eviction", retryMs, () => eviction.advance());
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#timers.values()) timer.cancel();
+  }
+
+  #repeat(task: string, afterFailureMs: number, step: () => Promise<void>): void {
+    const { clock, logger } = this.#options.server;
+    const schedule = (delayMs: number) => {
+      if (!this.#isStopped) this.#timers.set(task, clock.after(delayMs, run));
+    };
+    const onFailure = (error: unknown) => {
+      logger
+        .at("tls")
+        .debug("failed to pass on the trust state; will retry", { task, error: messageOf(error) });
+      schedule(afterFailureMs);
+    };
+    const run = (): void => void step().then(() => schedule(pollIntervalMs), onFailure);
+    run();
+  }
+
+  /** Every member does this, because only this one may know of a revocation. */
+  async #propose(): Promise<void> {
+    const { server, trust } = this.#options;
+    const { version } = trust;
+    if (version === this.#proposedVersion || !server.hasLeader || trust.retiredError) return;
+    if (possibleEtcdUrl(server.cluster, trust) !== undefined) return;
+
+    const findNews = () => server.auth.state.trust.newsIn(trust.facts());
+    // A member that has just started has yet to apply what its record has.
+    if (countFacts(findNews()) > 0) await linearize(server.log);
+
+    const { retired, certificates } = findNews();
+    if (retired.length + certificates.length === 0) {
+      this.#proposedVersion = version;
+      return;
+    }
+    await this.#merge({ retired, certificates: certificates.slice(0, certificatesPerEntry) });
+  }
+
+  #merge(facts: TrustFacts): Promise<void> {
+    const { server, trust } = this.#options;
+    return server.proposeAndWait({
+      ...mergeProposal(facts, trust.secretIds[0]!),
+      caller: server.auth.asRoot,
+    });
+  }
+
+  async #upload(backup: BackupRecords): Promise<void> {
+    const { trust } = this.#options;
+    const { version } = trust;
+    if (version === this.#uploadedVersion || trust.retiredError || !backup.isWriter()) return;
+
+    const facts = trust.facts();
+    if (countFacts(facts) > 0) await backup.save(trust.file, facts);
+    this.#uploadedVersion = version;
+  }
+}
