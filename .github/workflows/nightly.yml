@@ -85,6 +85,7 @@ jobs:
           - suite: sim --shared-log --minutes 10
           - suite: sim --witness --minutes 10
           - suite: sim --witness --auto --minutes 10
+          - suite: sim --operator --minutes 10
           - suite: sim --bugs
           - suite: soak
           - suite: start-up --only state --sample 25

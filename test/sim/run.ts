@@ -6,6 +6,7 @@
 import { parseArgs } from "node:util";
 import { startSimulations } from "./auto-starts.ts";
 import { findEtcdBugs } from "./etcd-bugs/run.ts";
+import { OperatorSimulation } from "./operator/operator-simulation.ts";
 import { SharedSimulation } from "./shared/shared-simulation.ts";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
@@ -23,6 +24,7 @@ const { values } = parseArgs({
     "lost-tails": { type: "boolean", default: false },
     witness: { type: "boolean", default: false },
     "shared-log": { type: "boolean", default: false },
+    operator: { type: "boolean", default: false },
     /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
@@ -37,6 +39,7 @@ if (values.help) {
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
+  --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
   --bugs          injects etcd's past bugs, checks that each is detected, and updates test/sim/etcd-bugs/RESULTS.md`);
@@ -78,6 +81,10 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
   totals.seeds++;
   try {
     const log = values.verbose ? { log: (line: string) => console.log(line) } : {};
+    if (values.operator) {
+      await new OperatorSimulation({ seed, ...log }).run();
+      continue;
+    }
     if (values["shared-log"]) {
       const report = await new SharedSimulation({ seed, ...log }).run();
       add(report);
@@ -94,6 +101,11 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
     console.error(error instanceof Error ? error.message : error);
     if (!values["keep-going"]) break;
   }
+}
+
+if (values.operator) {
+  console.log(`seeds from ${firstSeed}: ${totals.seeds}, failed ${totals.failed}`);
+  process.exit(totals.failed > 0 ? 1 : 0);
 }
 
 const hours = (totals.simulatedMs / 3_600_000).toFixed(2);

@@ -4,6 +4,7 @@
  */
 import { EtcdError, GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import type { Peer } from "../../../src/transport/grpc.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { type CallEnds, SimCall } from "./sim-call.ts";
@@ -51,6 +52,7 @@ export class ClientNetwork {
     path: string,
     request: Uint8Array,
     metadata = new Map<string, string>(),
+    peer?: Peer,
   ): Promise<CallResult> {
     return new Promise((resolve) => {
       let response: Uint8Array | undefined;
@@ -70,6 +72,7 @@ export class ClientNetwork {
           },
         },
         metadata,
+        peer,
       );
       const timer = this.#events.after(this.timeoutMs, () => {
         stream.close();
@@ -89,6 +92,7 @@ export class ClientNetwork {
       onEnd(error: EtcdError | "lost" | "refused" | undefined): void;
     },
     metadata?: ReadonlyMap<string, string>,
+    peer?: Peer,
   ): OpenStream {
     const { incarnation } = member;
     let isOver = false;
@@ -109,7 +113,7 @@ export class ClientNetwork {
       onMessage: (bytes) => back(() => ends.onMessage(bytes)),
       onEnd: (error) => back(() => finish(error)),
     };
-    const call = new SimCall(path, callEnds, metadata);
+    const call = new SimCall(path, callEnds, metadata, peer);
     const breakOff = () => {
       inProcess(() => call.cancel());
       finish("lost");

@@ -3,7 +3,7 @@
  * client.
  */
 import type { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
-import type { GrpcCall, Metadata } from "../../../src/transport/grpc.ts";
+import type { GrpcCall, Metadata, Peer } from "../../../src/transport/grpc.ts";
 
 export interface CallEnds {
   onMessage(message: Uint8Array): void;
@@ -16,7 +16,7 @@ const noMetadata: Metadata = { get: () => undefined, entries: () => [] };
 export class SimCall implements GrpcCall {
   readonly path: string;
   readonly metadata: Metadata;
-  readonly peer = { address: "sim:1", secure: false };
+  readonly peer: Peer;
   readonly timeoutMs = undefined;
   readonly pendingBytes = 0;
   readonly #ends: CallEnds;
@@ -27,7 +27,13 @@ export class SimCall implements GrpcCall {
   /** Whether the send buffer is full because the client is not reading. */
   isFull = false;
 
-  constructor(path: string, ends: CallEnds, metadata = noMetadata) {
+  constructor(
+    path: string,
+    ends: CallEnds,
+    metadata = noMetadata,
+    peer: Peer = { address: "sim:1", secure: false },
+  ) {
+    this.peer = peer;
     this.path = path;
     this.metadata = metadata;
     this.#ends = ends;

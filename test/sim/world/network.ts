@@ -52,6 +52,8 @@ export class Network {
   readonly #linkedSinceMs = new Map<string, number>();
   readonly #upSinceMs = new Map<string, number>();
   settings: NetworkSettings = healthyNetwork;
+  /** Stands for the TLS handshake between two members. */
+  admits = (_from: Station, _to: Station): boolean => true;
   lostCount = 0;
   sentCount = 0;
 
@@ -84,7 +86,7 @@ export class Network {
   }
 
   isCut(from: Station, to: Station): boolean {
-    return this.#cuts.has(`${from.name}>${to.name}`);
+    return this.#cuts.has(`${from.name}>${to.name}`) || !this.admits(from, to);
   }
 
   /** The time at which two members became connected; undefined if they are not. */

@@ -1,15 +1,17 @@
 /** A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests the real files. */
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
-import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { emptyConfState, type LogPosition } from "../../../src/codec/raftpb/entry.ts";
+import type { Clock } from "../../../src/lib/clock.ts";
 import { type ClusterId, noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
 import type { VoterData } from "../../../src/replication/raft/bootstrap.ts";
-import { clusterRows } from "../../../src/server/datadir/new-member.ts";
+import { clusterRows, type NewCluster } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
@@ -94,7 +96,7 @@ export class SimBackup {
 }
 
 async function restoredDisks(member: SimMember, version: Version, from: BackendPosition) {
-  const [disk, image] = [new FaultDisk(), emptyImage()];
+  const image = emptyImage();
   const store = await openDurableStore(image, async () => {});
   await store.write({
     ...from,
@@ -106,18 +108,28 @@ async function restoredDisks(member: SimMember, version: Version, from: BackendP
   const members = initialMembers(new Map([[member.name, [member.peerUrl]]]), `restored ${from.revision}`);
   const local = members[0]!;
   const confState = { ...emptyConfState, voters: [local.id] };
-  const { index, term } = await finalizeBackend(
-    store,
-    clusterRows({ members, local, confState }),
-    revisionBump,
-  );
+  const cluster = { members, local, confState };
+  const position = await finalizeBackend(store, clusterRows(cluster), revisionBump);
   await store.sync();
-  const metadata = encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, [local.id]) });
+  return { disk: await diskWithWal(cluster, position, member.clock!), image, position: store.position };
+}
+
+/** Returns a disk with the WAL of a member that was restored to `position`. */
+export async function diskWithWal(
+  { members, local, confState }: NewCluster,
+  { index, term }: LogPosition,
+  clock: Clock = systemClock,
+): Promise<FaultDisk> {
+  const disk = new FaultDisk();
+  const clusterId = computeClusterId(
+    sha1,
+    members.map(({ id }) => id),
+  );
   const options = {
     dir: "log",
-    metadata,
+    metadata: encodeLogMetadata({ nodeId: local.id, clusterId }),
     disk,
-    clock: member.clock!,
+    clock,
     segmentBytes: 32 * 1024,
     random: () => 1,
   };
@@ -129,5 +141,5 @@ async function restoredDisks(member: SimMember, version: Version, from: BackendP
   };
   await new Promise((resolve) => wal.save({ ...batch, mustSync: true }, resolve));
   await wal.close();
-  return { disk, image, position: store.position };
+  return disk;
 }
