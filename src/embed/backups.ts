@@ -86,13 +86,14 @@ function trustRecordsOf(
 ): BackupRecords {
   const records = backupRecords(target);
   const checkpoint = () => decodeCheckpoint(writer()!.checkpointText);
+  const requireTarget = async () => {
+    if (writer() !== undefined) await requireIdentity(target, directoryOf(backupTo), checkpoint());
+  };
   return {
-    ...records,
+    location: records.location,
     isWriter: () => writer()?.progress !== undefined && checkpoint().written !== undefined,
-    async save(file, facts) {
-      await requireIdentity(target, directoryOf(backupTo), checkpoint());
-      await records.save(file, facts);
-    },
+    load: (file) => requireTarget().then(() => records.load(file)),
+    save: (file, facts) => requireTarget().then(() => records.save(file, facts)),
   };
 }
 

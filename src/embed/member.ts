@@ -211,7 +211,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const backups =
     config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
   const trustBackup = trust && backups?.trustRecords;
-  const hasBackupTrust = trustBackup && trust.member.learnFrom(trustBackup);
+  const hasBackupTrust = trustBackup && trust.member.learnAtStart(trustBackup);
   await whileWorking(logger, "defragmenting", () => defragmentIfAboveThreshold(config, logger, data));
 
   const audit = await openAuditIfSet(startup);

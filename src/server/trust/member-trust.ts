@@ -5,7 +5,7 @@
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { type KnownCertificate, type TrustFacts, TrustState } from "../../state/auth/trust-state.ts";
@@ -22,7 +22,7 @@ import { mergeRecords, type TrustRecords } from "./trust-record.ts";
 
 /** As in recovery/, an offline device serves after this long. */
 const backupWaitMs = 3_000;
-const retryMs = 10_000;
+const retryMs = 60_000;
 
 /** The member's secret file and its connections. */
 export interface TrustTransport {
@@ -71,6 +71,7 @@ export class MemberTrust implements LocalTrust {
   #recorded = "";
   #recordedVersion = -1;
   #recording: Promise<void> = Promise.resolve();
+  #retry: Timer | undefined;
   #hasRecordFailed = false;
   #isStopped = false;
 
@@ -98,27 +99,21 @@ export class MemberTrust implements LocalTrust {
     this.#attached.resolve();
   }
 
-  /**
-   * Merges the backup's records once the member has a server. Resolves when that is done, or has taken too long for a start to wait. It
-   * retries until the target responds.
-   */
-  learnFrom(backup: TrustRecords): Promise<void> {
-    const { clock, logger } = this.#options;
-    const learn = async (): Promise<void> => {
-      if (this.#isStopped) return;
+  /** Merges the backup's records, once the member has a server. @throws if they cannot be read. */
+  async learnFrom(backup: TrustRecords): Promise<void> {
+    const records = await backup.load(this.file);
+    await this.#attached.promise;
+    if (this.#isStopped) return;
 
-      const records = await backup.load(this.file).catch((error: unknown) => {
-        logger.at("tls").debug("cannot read the backup's trust record yet", { error: messageOf(error) });
-        clock.after(retryMs, () => void learn());
-      });
-      await this.#attached.promise;
-      if (!records || this.#isStopped) return;
+    this.#absorbState();
+    mergeRecords(this.#known, this.file, records);
+    this.#changed();
+  }
 
-      this.#absorbState();
-      mergeRecords(this.#known, this.file, records);
-      this.#changed();
-    };
-    return waitAtMost(clock, backupWaitMs, learn());
+  /** Like `learnFrom`, but never rejects, and resolves when a start has waited long enough. The backup's writer reads again. */
+  learnAtStart(backup: TrustRecords): Promise<void> {
+    const learned = this.learnFrom(backup).catch(() => {});
+    return waitAtMost(this.#options.clock, backupWaitMs, learned);
   }
 
   /** Resolves when the host's record is current. */
@@ -241,7 +236,8 @@ export class MemberTrust implements LocalTrust {
       this.#recorded = text;
     } catch (error) {
       this.#recordedVersion = -1;
-      clock.after(retryMs, () => void this.record());
+      this.#retry?.cancel();
+      this.#retry = clock.after(retryMs, () => void this.record());
       if (this.#hasRecordFailed) return;
 
       this.#hasRecordFailed = true;

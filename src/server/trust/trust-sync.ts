@@ -99,9 +99,12 @@ export class TrustSync {
 
   async #upload(backup: BackupRecords): Promise<void> {
     const { trust } = this.#options;
-    const { version } = trust;
-    if (version === this.#uploadedVersion || trust.retiredError || !backup.isWriter()) return;
+    if (trust.version === this.#uploadedVersion || trust.retiredError || !backup.isWriter()) return;
 
+    // At the start, the target may have been unreachable, or an empty mount point.
+    if (this.#uploadedVersion === -1) await trust.learnFrom(backup);
+
+    const { version } = trust;
     const facts = trust.facts();
     if (countFacts(facts) > 0) await backup.save(trust.file, facts);
     this.#uploadedVersion = version;

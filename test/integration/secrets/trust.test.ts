@@ -550,6 +550,21 @@ describe("a snapshot from before a revocation", () => {
     const { dataDir } = await restore(new Host(secret, 0), snapshot);
     const rebuilt = await Host.start(secret, { dataDir, backupTo });
     assert.deepEqual(await accepted(rebuilt), [false, true, true]);
+    await rebuilt.stop();
+
+    // The share is mounted only after the start.
+    const late = await restore(new Host(secret, 0), snapshot);
+    renameSync(backupTo, `${backupTo}.away`);
+    writeFileSync(backupTo, "");
+    const offline = await Host.start(secret, { dataDir: late.dataDir, backupTo, backupDelayMs: 100 });
+    assert.deepEqual(await accepted(offline), [true, true, false]);
+
+    rmSync(backupTo);
+    renameSync(`${backupTo}.away`, backupTo);
+    await eventually(
+      "it has read the record",
+      async () => `${await accepted(offline)}` === "false,true,true",
+    );
   });
 
   it("is reported by the command and by `status` if nothing knows better", slow, async () => {

@@ -43,6 +43,7 @@ export class Host {
   /** Whether a supervisor keeps its member running. */
   isOn = false;
   readonly #options: HostOptions;
+  readonly #backup: TrustRecords | undefined;
   #file: SecretFile;
   #recordText = "";
   /** Of the latest process. */
@@ -53,6 +54,7 @@ export class Host {
     this.#options = options;
     this.name = options.member.name;
     this.member = options.member;
+    this.#backup = options.backup && withBug(options.backup, options.bug);
     this.#file = options.file;
   }
 
@@ -72,7 +74,7 @@ export class Host {
 
   /** Adds the cluster secret to the options of a new process. */
   async withTrust(options: RaftServerOptions): Promise<RaftServerOptions> {
-    const { backup, bug } = this.#options;
+    const { bug } = this.#options;
     const trust: MemberTrust = await MemberTrust.open({
       file: this.#file,
       hostRecords: this.#hostRecords(options),
@@ -88,8 +90,7 @@ export class Host {
     });
     this.#trust = trust;
     this.#connections = [];
-    const records = bug === "a retired secret vouches for a record" ? backup && asCurrent(backup) : backup;
-    if (records !== undefined && bug !== "the backup's record is not read") void trust.learnFrom(records);
+    if (this.#backup !== undefined) void trust.learnAtStart(this.#backup);
 
     const tokens = new FakeTokens();
     tokens.identify = (token, authRevision) =>
@@ -106,7 +107,8 @@ export class Host {
 
   /** Starts what the composition root starts beside a server. */
   onServer(server: RaftServer): void {
-    const { backup, bug } = this.#options;
+    const { bug } = this.#options;
+    const backup = this.#backup;
     if (bug === "an eviction goes by name alone") hideReplacement(server, this.#trust!);
 
     const records = backup && { ...backup, isWriter: () => server.isLeader };
@@ -180,6 +182,11 @@ function hideReplacement({ memberStates }: RaftServer, trust: MemberTrust): void
       if (!trust.file.evicted.includes(state.member.name)) return state;
       return { member: { ...state.member, clientUrls: ["http://client:2379"] }, problem: "" };
     });
+}
+
+function withBug(backup: TrustRecords, bug: OperatorBug | undefined): TrustRecords {
+  if (bug === "the backup's record is not read") return { ...backup, load: async () => [] };
+  return bug === "a retired secret vouches for a record" ? asCurrent(backup) : backup;
 }
 
 /** Attributes every record to the current secret, and keeps that secret from retiring itself. */
