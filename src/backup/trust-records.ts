@@ -25,6 +25,12 @@ export function backupRecords(target: BackupTarget): TrustRecords {
   };
 }
 
+/** Resolves with the IDs of the secrets that the records' names give. */
+export async function recordedSecretIds(target: BackupTarget): Promise<string[]> {
+  const names = await namesWith(target, prefix);
+  return names.map(secretIdIn).filter((id) => /^[\da-f]{12}$/.test(id));
+}
+
 /** Files are immutable, so this adds one, and then deletes those that it makes redundant. */
 async function save(target: BackupTarget, file: SecretFile, facts: TrustFacts): Promise<void> {
   const names = await namesWith(target, prefix);

@@ -12,7 +12,7 @@ import { keyIdReader } from "../backup/keys.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { directoryOf, requireIdentity } from "../backup/target-identity.ts";
-import { backupRecords } from "../backup/trust-records.ts";
+import { backupRecords, recordedSecretIds } from "../backup/trust-records.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
 import { createBackupMetrics, registerProgress } from "../backup/writer/metrics.ts";
 import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points-file.ts";
@@ -92,6 +92,7 @@ function trustRecordsOf(
   return {
     location: records.location,
     isWriter: () => writer()?.progress !== undefined && checkpoint().written !== undefined,
+    secretIds: () => requireTarget().then(() => recordedSecretIds(target)),
     load: (file) => requireTarget().then(() => records.load(file)),
     save: (file, facts) => requireTarget().then(() => records.save(file, facts)),
   };

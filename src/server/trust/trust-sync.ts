@@ -19,6 +19,8 @@ const certificatesPerEntry = 200;
 export interface BackupRecords extends TrustRecords {
   /** Whether this member writes the backup now. */
   isWriter(): boolean;
+  /** Resolves with the IDs of the secrets that the names of the records give, whether or not they open. */
+  secretIds(): Promise<string[]>;
 }
 
 export interface TrustSyncOptions {
@@ -35,6 +37,7 @@ export class TrustSync {
   /** The member's `MemberTrust.version` when it found that the cluster, or the backup, lacked nothing. */
   #proposedVersion = -1;
   #uploadedVersion = -1;
+  #nextComparisonMs = 0;
   #isStopped = false;
 
   constructor(options: TrustSyncOptions) {
@@ -43,7 +46,10 @@ export class TrustSync {
 
     // Each task has its own timer, so that a target or a peer that hangs delays no other.
     this.#repeat("merge", retryMs, () => this.#propose());
-    if (backup !== undefined) this.#repeat("upload", backupRetryMs, () => this.#upload(backup));
+    if (backup !== undefined) {
+      this.#repeat("upload", backupRetryMs, () => this.#upload(backup));
+      this.#repeat("comparison", backupRetryMs, () => this.#compare(backup));
+    }
     if (canEvict) {
       const eviction = new Eviction(server, trust, (facts) => this.#merge(facts));
       this.#repeat("eviction", retryMs, () => eviction.advance());
@@ -108,5 +114,29 @@ export class TrustSync {
     const facts = trust.facts();
     if (countFacts(facts) > 0) await backup.save(trust.file, facts);
     this.#uploadedVersion = version;
+  }
+
+  /**
+   * A rebuild from an outdated token cannot open the record that has its secret's retirement. The record's name proves nothing, so this
+   * only reports it. It lists the target once, and then only while the problem lasts.
+   */
+  async #compare(backup: BackupRecords): Promise<void> {
+    const { server, trust } = this.#options;
+    const nowMs = server.clock.monotonicMs();
+    const hasCompared = this.#nextComparisonMs > 0;
+    if (nowMs < this.#nextComparisonMs || !(hasCompared || backup.isWriter())) return;
+
+    const isKnown = (id: string) => trust.secretIds.includes(id) || trust.isRetired(id);
+    const unknownId = (await backup.secretIds()).find((id) => !isKnown(id));
+    this.#nextComparisonMs = unknownId === undefined ? Number.POSITIVE_INFINITY : nowMs + backupRetryMs;
+
+    server.logger.problems?.set({
+      kind: "backup",
+      subject: "trust",
+      text:
+        unknownId &&
+        `may trust a retired cluster secret, because the backup has a record of the secret ${unknownId}, which this host lacks`,
+      remedy: `run \`etclite join\` with the current token. If there is none, run \`etclite rotate --evict\` with an unused name and --force, and delete trust-${unknownId}-* in the target`,
+    });
   }
 }

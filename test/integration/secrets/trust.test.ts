@@ -9,7 +9,7 @@ import { after, afterEach, describe, it } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect } from "node:tls";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
-import { backupRecords } from "../../../src/backup/trust-records.ts";
+import { backupRecords, recordedSecretIds } from "../../../src/backup/trust-records.ts";
 import { Client, type ClientOptions } from "../../../src/client/client.ts";
 import { retireSecrets } from "../../../src/client/methods/explore.ts";
 import { put, range } from "../../../src/client/methods/kv.ts";
@@ -566,6 +566,31 @@ describe("a snapshot from before a revocation", () => {
       async () => `${await accepted(offline)}` === "false,true,true",
     );
   });
+
+  it(
+    "is reported by `status` if the backup's record is from a secret that the host lacks",
+    slow,
+    async () => {
+      const backupTo = newPath("backup");
+      const { host, secret, snapshot } = await afterRevocation({ backupTo, backupDelayMs: 100 });
+      const second = await rotated(secret);
+      host.setSecret(second);
+      await host.retire(secret);
+      await eventually("the backup has only the new record", async () => {
+        const ids = await recordedSecretIds(new DirectoryTarget(backupTo));
+        return `${ids}` === idOf(second);
+      });
+      await host.stop();
+
+      const { dataDir } = await restore(new Host(secret, 0), snapshot);
+      const rebuilt = await Host.start(secret, { dataDir, backupTo, backupDelayMs: 100 });
+      await eventually("status names the secret", async () =>
+        (await rebuilt.tryCtl("status")).out.includes(
+          `a record of the secret ${idOf(second)}, which this host lacks`,
+        ),
+      );
+    },
+  );
 
   it("is reported by the command and by `status` if nothing knows better", slow, async () => {
     const { host, secret, snapshot, revoked, kept, accepted } = await afterRevocation();

@@ -111,7 +111,7 @@ export class Host {
     const backup = this.#backup;
     if (bug === "an eviction goes by name alone") hideReplacement(server, this.#trust!);
 
-    const records = backup && { ...backup, isWriter: () => server.isLeader };
+    const records = backup && { ...backup, isWriter: () => server.isLeader, secretIds: async () => [] };
     const sync = new TrustSync({ server, trust: this.#trust!, backup: records, canEvict: true });
     if (bug === "a record is not passed on") sync.stop();
 
