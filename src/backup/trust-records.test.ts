@@ -44,6 +44,21 @@ describe("the trust records of a backup", () => {
     assert.doesNotMatch([...stored, ...decoded].join(), /billing/);
   });
 
+  it("are listed again if one is replaced while they are read", async () => {
+    const target = new MemoryTarget();
+    const file = newFile();
+    const certificate = certificateOf(file, "1");
+    await backupRecords(target).save(file, listing(certificate));
+
+    const read = target.read.bind(target);
+    target.read = async function* (name) {
+      target.read = read;
+      await backupRecords(target).save(file, listing(asRevoked(certificate)));
+      yield* read(name);
+    };
+    assert.equal((await stateIn(target, file)).isRevoked(certificate), true);
+  });
+
   it("are ignored if another cluster has sealed them, or a byte has changed", async () => {
     const target = new MemoryTarget();
     const file = newFile();

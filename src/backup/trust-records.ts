@@ -10,6 +10,7 @@ const prefix = "trust-";
 /** Anyone with the target's credentials can add files, so the work is bounded. A full record has about 1.7 MB. */
 const recordsMax = 16;
 const recordBytesMax = 4 * 1024 * 1024;
+const loadAttemptsMax = 5;
 
 const secretIdIn = (name: string): string => name.split("-")[1] ?? "";
 
@@ -17,12 +18,22 @@ const secretIdIn = (name: string): string => name.split("-")[1] ?? "";
 export function backupRecords(target: BackupTarget): TrustRecords {
   return {
     location: target.location,
-    async load(file) {
-      const records = await openAll(target, file, await namesWith(target, prefix));
-      return [...records.values()];
-    },
+    load: (file) => load(target, file),
     save: (file, facts) => save(target, file, facts),
   };
+}
+
+/** The leader may replace a record between the listing and the read. */
+async function load(target: BackupTarget, file: SecretFile): Promise<TrustRecord[]> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const records = await openAll(target, file, await namesWith(target, prefix));
+      return [...records.values()];
+    } catch (error) {
+      const wasReplaced = error instanceof BackupTargetError && error.isMissing;
+      if (!wasReplaced || attempt === loadAttemptsMax) throw error;
+    }
+  }
 }
 
 /** Resolves with the IDs of the secrets that the records' names give. */

@@ -1,4 +1,4 @@
-/** Tells the operator what a restore does to the certificates and the secret of a cluster with a cluster secret. */
+/** Describes what a restore does to the certificates and the secret of a cluster with a cluster secret. */
 import { readHostTrust } from "../../server/trust/trust-record.ts";
 import { type KnownCertificate, TrustState } from "../../state/auth/trust-state.ts";
 

@@ -1,4 +1,4 @@
-/** What the operator has been told, and which hosts must know it. It never reads a record, so that it can judge them. */
+/** What the commands have acknowledged, and which hosts must know it. It never reads a record, so that it can verify them. */
 import type { ResponseHeader } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Credential, Host } from "./host.ts";
 

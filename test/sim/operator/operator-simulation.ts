@@ -224,7 +224,7 @@ export class OperatorSimulation {
     }
   }
 
-  /** Whoever has a retired secret and the backup's credentials stores a record that would end the current secret and its certificates. */
+  /** A thief with a retired secret and the backup's credentials stores a record that would end the current secret and its certificates. */
   async #forgeRecord(stolen: SecretFile): Promise<void> {
     const valid = this.#ledger.credentials({ isRetired: false }).filter((one) => one.kind === "certificate");
     const text = sealRecord(stolen, {
