@@ -1,6 +1,7 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
+import { exitOnSignalsAsProcessOne } from "../lib/runtime/fatal-signals.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
 import { restartWithinReservationLimit } from "../lib/runtime/reservation-limit.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
@@ -25,6 +26,7 @@ if (versionError !== undefined) {
   process.exit(1);
 }
 
+exitOnSignalsAsProcessOne();
 void ignoreHarmlessSignals();
 const argv = process.argv.slice(2);
 /**

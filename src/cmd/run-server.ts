@@ -12,8 +12,9 @@ import {
 import { loadConfig } from "../config/load.ts";
 import { formatMebibytes } from "../config/memory-budget.ts";
 import { redactArgs } from "../config/redact.ts";
-import { messageOf } from "../lib/caught.ts";
+import { messageOf, toError } from "../lib/caught.ts";
 import { createLogger, type Logger, withStatus } from "../lib/logger.ts";
+import { describeAccessError } from "../lib/runtime/access-error.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
 import { reservationLimit } from "../lib/runtime/reservation-limit.ts";
@@ -132,9 +133,18 @@ async function serve(
     // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first one.
     if (stop.signal.aborted && (await stop.requested) !== 0) return 1;
     const error = withLocation(cause, config.locations);
-    logger.fatal("failed to start etcd", { error: messageOf(error) });
+    logger.fatal("failed to start etcd", { error: describeStartError(error) });
     return error instanceof ConfigError ? error.exitStatus : 1;
   }
+}
+
+/** Any file operation of the start can be denied, so the remedy is added here to the errors that still have the system's code. */
+function describeStartError(error: unknown): string {
+  const { code, path, file } = toError(error) as NodeJS.ErrnoException & { file?: string };
+  const deniedPath = code === "EACCES" ? (path ?? file) : undefined;
+  if (deniedPath === undefined) return messageOf(error);
+
+  return `cannot access ${deniedPath}: ${describeAccessError(error, deniedPath)}`;
 }
 
 interface OpenLog {

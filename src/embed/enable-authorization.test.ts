@@ -126,7 +126,7 @@ describe("--root-password-file", () => {
   it("is rejected if it contains no valid password", async () => {
     await assert.rejects(given("\n"), /--root-password-file: .* contains no password/);
     await assert.rejects(given("é".repeat(37)), /is longer than 72 bytes/);
-    await assert.rejects(given(undefined), /--root-password-file: ENOENT/);
+    await assert.rejects(given(undefined), /--root-password-file: open .*: no such file or directory/);
     const { error } = await loadInvalid({ args: ["--root-password-file=x"] });
     assert.equal(error, "--root-password-file needs --enable-authorization");
   });

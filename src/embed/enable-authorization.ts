@@ -13,6 +13,7 @@ import { dirname } from "node:path";
 import { type Config, ConfigError } from "../config/config.ts";
 import { writeTextFile } from "../lib/disk.ts";
 import type { Logger } from "../lib/logger.ts";
+import { describeAccessError } from "../lib/runtime/access-error.ts";
 import { nodeDisk } from "../lib/runtime/disk.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import {
@@ -99,7 +100,7 @@ export async function readRootPassword({ rootPasswordFile: file }: Config): Prom
   const invalid = (reason: string) =>
     new ConfigError(`--root-password-file: ${reason}`, { settings: ["rootPasswordFile"] });
   const text = await readFile(file, "utf8").catch((cause: Error) => {
-    throw invalid(cause.message);
+    throw invalid(`open ${file}: ${describeAccessError(cause, file)}`);
   });
   // Strip the trailing newline that editors and `echo` add.
   const password = text.replace(/\r?\n$/, "");
@@ -112,6 +113,7 @@ export async function readRootPassword({ rootPasswordFile: file }: Config): Prom
 
 /** Writes the file durably. `nodeDisk` creates files with owner-only permissions. */
 async function write(path: string, text: string): Promise<void> {
+  await nodeDisk.makeDir(dirname(path));
   await writeTextFile(nodeDisk, path, text);
   await nodeDisk.syncDir(dirname(path));
 }

@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import { isatty } from "node:tty";
+import { fatalSignals } from "../../lib/runtime/fatal-signals.ts";
 
 /** A command that could not be started. */
 export class CommandError extends Error {
@@ -19,8 +20,6 @@ export class CommandError extends Error {
   }
 }
 
-const forwardedSignals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-
 /** Returns the exit status that a shell reports for a process killed by `signal`. */
 export const statusOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
 
@@ -33,7 +32,7 @@ export class SignalRelay {
   early: NodeJS.Signals | undefined;
 
   constructor() {
-    for (const signal of forwardedSignals) process.on(signal, () => this.#onSignal(signal));
+    for (const signal of fatalSignals) process.on(signal, () => this.#onSignal(signal));
   }
 
   #onSignal(signal: NodeJS.Signals): void {

@@ -85,7 +85,7 @@ describe("lockDir", () => {
     lock.release();
   });
 
-  it("reports the path and the user ID when the lock file is not accessible", {
+  it("reports the path, the user ID and the remedy when the lock file is not accessible", {
     skip: process.platform === "win32" && "needs POSIX permissions",
   }, async () => {
     const dir = createDir("denied");
@@ -98,7 +98,13 @@ describe("lockDir", () => {
     const { child, output } = await lockInAnotherProcess(dir, ...(isRoot ? ["65534"] : []));
     child.kill();
     const userId = isRoot ? 65534 : process.getuid!();
-    assert.equal(output, `error: Error: cannot lock ${path}: permission denied for user ${userId}`);
+    const remedy = isRoot
+      ? "belongs to user 0: run as that user (in a container, --user 0), or give the server's files to user 65534 (chown -R 65534)"
+      : "has mode 0000: grant access with chmod, or in the SELinux or AppArmor policy";
+    assert.equal(
+      output,
+      `error: Error: cannot lock ${path}: permission denied for user ${userId}; ${path} ${remedy}`,
+    );
   });
 
   it("rejects with the system error when the lock file cannot be created", async () => {

@@ -1,8 +1,10 @@
-/** Temporary directories for commands that put a copy of all data there. */
+/** Temporary directories that can receive a copy of all data. */
+import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
-import { statfs } from "node:fs/promises";
-
-const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+import { access, constants, statfs } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fatalSignals } from "./fatal-signals.ts";
 
 /** Runs `body` in a new private directory whose path starts with `prefix`. It is removed afterwards, and when a signal ends the process. */
 export async function withTemporaryDir<T>(prefix: string, body: (dir: string) => Promise<T>): Promise<T> {
@@ -10,13 +12,13 @@ export async function withTemporaryDir<T>(prefix: string, body: (dir: string) =>
   let dir: string | undefined;
   const remove = () => {
     if (dir !== undefined) rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
-    for (const signal of signals) process.off(signal, interrupt);
+    for (const signal of fatalSignals) process.off(signal, interrupt);
   };
   const interrupt = (signal: NodeJS.Signals) => {
     remove();
     process.kill(process.pid, signal);
   };
-  for (const signal of signals) process.on(signal, interrupt);
+  for (const signal of fatalSignals) process.on(signal, interrupt);
 
   try {
     dir = mkdtempSync(prefix);
@@ -25,6 +27,21 @@ export async function withTemporaryDir<T>(prefix: string, body: (dir: string) =>
     remove();
   }
 }
+
+/**
+ * Returns an unpredictable path for a temporary directory, without creating it. If the system's temporary directory is not writable, the
+ * path is in /dev/shm, which container engines keep writable under a read-only root file system.
+ */
+export async function temporaryPath(prefix: string): Promise<string> {
+  const usesSharedMemory = !(await isWritable(tmpdir())) && (await isWritable("/dev/shm"));
+  return join(usesSharedMemory ? "/dev/shm" : tmpdir(), `${prefix}${randomUUID()}`);
+}
+
+const isWritable = (dir: string): Promise<boolean> =>
+  access(dir, constants.W_OK).then(
+    () => true,
+    () => false,
+  );
 
 /** TMPFS_MAGIC and RAMFS_MAGIC of Linux's statfs(2). */
 const memoryTypes: readonly number[] = [0x01021994, 0x858458f6];

@@ -50,7 +50,9 @@ describe("the data directory", () => {
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o500 });
     await assert.rejects(ensureAccessibleDir("data", join(closed, "below"), logger), {
-      message: `cannot access data directory: mkdir ${join(closed, "below")}: permission denied for user ${process.getuid?.()}`,
+      message:
+        `cannot access data directory: mkdir ${join(closed, "below")}: permission denied for user ${process.getuid?.()}; ` +
+        `${closed} has mode 0500: grant access with chmod, or in the SELinux or AppArmor policy`,
     });
   });
 

@@ -17,7 +17,7 @@ export async function ensureAccessibleDir(
   logger: Logger,
 ): Promise<void> {
   const accessError = (operation: string, path: string, cause: unknown) =>
-    new Error(`cannot access ${what} directory: ${operation} ${path}: ${describeAccessError(cause)}`, {
+    new Error(`cannot access ${what} directory: ${operation} ${path}: ${describeAccessError(cause, path)}`, {
       cause,
     });
   const found = await stat(dir).catch(() => undefined);

@@ -1,8 +1,7 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
 import { rmSync } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
@@ -15,6 +14,7 @@ import { exists } from "../../lib/runtime/exists.ts";
 import { requireDisks } from "../../lib/runtime/mounts.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { systemMemory } from "../../lib/runtime/system-memory.ts";
+import { temporaryPath } from "../../lib/runtime/temporary-dir.ts";
 import { whileWorking } from "../../lib/service-status.ts";
 import { type BackendPair, MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
@@ -203,7 +203,8 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
 async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): Promise<DataDir> {
   logger.warn("data is not persisted: with --storage-backend memory all data is lost when the server stops");
   const { MemoryBackend } = await import("../../storage/backend/memory/memory-backend.ts");
-  const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
+  // Created by the first component that needs it, so that a server which needs no file starts without a writable directory.
+  const snapshotDir = await temporaryPath("etclite-");
   const stores = volume?.openStores() ?? new MemoryBackendPair(() => new MemoryBackend());
   const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
   return {

@@ -1,7 +1,9 @@
 /** Loads and validates certificates, keys, CAs and revocation lists. */
+
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
+import { describeAccessError } from "../../lib/runtime/access-error.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";
@@ -17,12 +19,6 @@ export interface TlsMaterial {
   readonly client: ConnectionOptions;
   readonly revoked: RevocationList | undefined;
 }
-
-const goReasons: Readonly<Record<string, string>> = {
-  ENOENT: "no such file or directory",
-  EACCES: "permission denied",
-  EISDIR: "is a directory",
-};
 
 /**
  * Loads the files named in `settings`. Rejects if they are unusable, with Go's message where there is one.
@@ -92,8 +88,7 @@ async function read(path: string): Promise<Buffer> {
   try {
     return await readFile(path);
   } catch (cause) {
-    const { code, message } = cause as { code?: string; message: string };
-    throw new Error(`open ${path}: ${goReasons[code ?? ""] ?? message}`, { cause });
+    throw new Error(`open ${path}: ${describeAccessError(cause, path)}`, { cause });
   }
 }
 

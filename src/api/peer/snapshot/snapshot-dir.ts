@@ -43,11 +43,15 @@ export class SnapshotDir {
     );
   }
 
-  /** Creates the directory if needed, and removes files left by a crash, which are never used again. */
+  /** Removes files left by a crash, which are never used again. The directory need not exist. */
   static async open(options: SnapshotDirOptions): Promise<SnapshotDir> {
     const { disk, dir } = options;
-    await disk.makeDir(dir);
-    const names = (await disk.list(dir)).filter((name) => /^[0-9a-f]{16}\.(\d+\.part|snap\.db)$/.test(name));
+    const entries = await disk.list(dir).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+      return [];
+    });
+
+    const names = entries.filter((name) => /^[0-9a-f]{16}\.(\d+\.part|snap\.db)$/.test(name));
     for (const name of names) await disk.remove(`${dir}/${name}`);
     return new SnapshotDir(options);
   }
@@ -57,9 +61,11 @@ export class SnapshotDir {
     return `${this.#options.dir}/${index.toString(16).padStart(16, "0")}.snap.db`;
   }
 
-  /** Creates an empty file for the snapshot at `index`. */
+  /** Creates an empty file for the snapshot at `index`, and the directory if needed. */
   async create(index: RaftIndex): Promise<SnapshotFile> {
-    const { disk, clock, verify = (path) => isDatabase(disk, path) } = this.#options;
+    const { disk, dir, clock, verify = (path) => isDatabase(disk, path) } = this.#options;
+    await disk.makeDir(dir);
+
     const startMs = clock.monotonicMs();
     const finalPath = this.pathOf(index);
     const part = finalPath.replace(/snap\.db$/, `${this.#count++}.part`);
