@@ -173,5 +173,5 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-# Time allowed for leadership transfer and shutdown, which normally take about a second.
+# Time allowed for a member to stop: a pause of 5 s (at most half of this time), then about a second for leadership transfer and shutdown.
 terminationGracePeriodSeconds: 30

@@ -119,6 +119,12 @@ spec:
             {{- with .Values.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- end }}
           {{- include "etclite.container" . | nindent 10 }}
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          # The Service still routes new connections to a terminating Pod until every kube-proxy has dropped its address.
+          lifecycle:
+            preStop:
+              sleep: {seconds: {{ min 5 (div .Values.terminationGracePeriodSeconds 2) }}}
+          {{- end }}
           ports:
             - {name: clients, containerPort: 2379}
             - {name: members, containerPort: 2380}
