@@ -1,6 +1,6 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
-import { rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
@@ -222,8 +222,13 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
         wal: new MemoryWal(systemClock),
         contents: { ...nothing, metadata, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term, created: true },
       },
-    close: () => closeStores(stores).finally(() => rmSync(snapshotDir, { recursive: true, force: true })),
+    close: () => closeStores(stores).finally(() => removeIfCreated(snapshotDir)),
   };
+}
+
+/** On a read-only file system, Bun's `rm` fails even for a missing path. */
+function removeIfCreated(dir: string): void {
+  if (existsSync(dir)) rmSync(dir, { recursive: true, force: true });
 }
 
 const closeStores = (stores: BackendPair): Promise<void> =>
