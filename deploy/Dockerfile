@@ -4,7 +4,7 @@
 #
 # The image has the same layout and settings as the release image (scripts/release/image.ts). The base image must provide glibc.
 ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
-ARG BASE_IMAGE=gcr.io/distroless/base-nossl-debian13:nonroot
+ARG BASE_IMAGE=gcr.io/distroless/base-nossl-debian13:latest
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /etclite
@@ -22,10 +22,9 @@ COPY --from=build /rootfs/ /
 LABEL org.opencontainers.image.title="etclite" \
   org.opencontainers.image.description="A drop-in etcd v3" \
   org.opencontainers.image.licenses="Apache-2.0"
-USER 65532:65532
+# As in etcd's image: root, and no health check, volume, ETCD_* variable or flag.
+USER 0
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 WORKDIR /var/lib/etcd
-VOLUME /var/lib/etcd
 EXPOSE 2379 2380
-HEALTHCHECK --interval=30s --timeout=10s --start-period=60s --retries=3 CMD ["/usr/local/bin/etcdctl", "endpoint", "health"]
-# No ETCD_* variables and no flags: etcd fails to start if a setting is given both ways.
 CMD ["/usr/local/bin/etcd"]

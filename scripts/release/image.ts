@@ -3,8 +3,8 @@
  * and the JSON metadata (https://github.com/opencontainers/image-spec). The output is a multi-architecture
  * tar file and one tar file per architecture; `docker load` accepts the latter.
  *
- * The image is compatible with configurations written for etcd's: same binary path, no entry point, and data
- * in the working directory. deploy/Dockerfile repeats its layout and settings.
+ * The image replaces etcd's by its name alone, so it has the same binary paths, users and settings.
+ * deploy/Dockerfile repeats them, and test/release/dockerfile.test.ts compares the two.
  */
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -15,10 +15,34 @@ import { dir, type Entry, file, link, writeTar } from "./tar.ts";
 import type { Version } from "./version.ts";
 
 const ociType = (name: string): string => `application/vnd.oci.image.${name}`;
-const home = "/var/lib/etcd";
-/** The conventional non-root UID for minimal images. Any other UID works too. */
-const user = 65532;
-const second = 1e9;
+/** The users of etcd's base image, which `--user` can select by name. Any numeric ID works too. */
+const users = { root: 0, nonroot: 65532, nobody: 65534 };
+
+/** Data directories commonly used with etcd's image. A new volume inherits their mode, so `--user` can select any user. */
+export const dataDirs = ["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"];
+
+/** The other names of /usr/local/bin/etcd. */
+export const binaryLinks = ["etclite", "etcdctl", "etcdutl"];
+
+/**
+ * As in etcd's image, and for these reasons:
+ * - The user is root, because root owns the directories that an engine creates and the volumes that etcd wrote.
+ * - There is no health check. None suits every TLS and authentication setting, and Swarm publishes a member's name only once it is healthy.
+ * - There is no volume. An anonymous one would hide a mount of a parent directory, and outlive a container that Compose recreates.
+ * - There are no ETCD_* variables and no flags, because the server rejects a setting that is given both ways.
+ */
+export const settings = {
+  User: "0",
+  ExposedPorts: { "2379/tcp": {}, "2380/tcp": {} },
+  Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
+  Cmd: ["/usr/local/bin/etcd"],
+  WorkingDir: "/var/lib/etcd",
+  Labels: {
+    "org.opencontainers.image.title": "etclite",
+    "org.opencontainers.image.description": "A drop-in etcd v3",
+    "org.opencontainers.image.licenses": "Apache-2.0",
+  },
+};
 
 /** An OCI content descriptor, by which one part of an image references another. */
 interface Descriptor {
@@ -62,7 +86,7 @@ export async function buildImage(
     created: version.date.toISOString(),
     architecture,
     os: "linux",
-    config: settings(version),
+    config: { ...settings, Labels: { ...settings.Labels, ...versionLabels(version) } },
     rootfs: { type: "layers", diff_ids: tars.map(digestOf) },
     history: ["the C library of Debian 13", `etclite ${version.name}`].map((comment) => ({
       created: version.date.toISOString(),
@@ -80,9 +104,10 @@ export async function buildImage(
 
 /** The minimal system files: users and groups, name resolution settings, the OS release and /tmp. */
 function system(): Entry[] {
+  const accounts = Object.entries(users);
   return [
-    file("etc/passwd", `root:x:0:0::/root:/sbin/nologin\netcd:x:${user}:${user}::${home}:/sbin/nologin\n`),
-    file("etc/group", `root:x:0:\netcd:x:${user}:\n`),
+    file("etc/passwd", accounts.map(([name, id]) => `${name}:x:${id}:${id}::/:/sbin/nologin\n`).join("")),
+    file("etc/group", accounts.map(([name, id]) => `${name}:x:${id}:\n`).join("")),
     file("etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n"),
     file("etc/os-release", 'NAME="Debian GNU/Linux"\nID=debian\nVERSION_ID="13"\n'),
     dir("tmp", 0o1777),
@@ -98,42 +123,16 @@ function binaryLayer(unpacked: ReadonlyMap<string, Entry>): Entry[] {
   };
   return [
     from("etcd", "usr/local/bin/etcd"),
-    ...["etclite", "etcdctl", "etcdutl"].map((name) => link(`usr/local/bin/${name}`, "etcd")),
+    ...binaryLinks.map((name) => link(`usr/local/bin/${name}`, "etcd")),
     ...documents.map((name) => from(name, `usr/share/doc/etclite/${name}`)),
-    // Data directories commonly used with etcd's image. A new volume inherits the mode, so any user can write
-    // to it.
-    ...["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"].map((path) => dir(path, 0o1777)),
+    ...dataDirs.map((path) => dir(path, 0o1777)),
   ];
 }
 
-function settings(version: Version): object {
-  return {
-    User: `${user}:${user}`,
-    ExposedPorts: { "2379/tcp": {}, "2380/tcp": {} },
-    // No ETCD_* variables and no flags: etcd fails to start if a setting is given both ways, so any default
-    // set here would break some user's command or environment.
-    Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
-    Cmd: ["/usr/local/bin/etcd"],
-    Volumes: { [home]: {} },
-    WorkingDir: home,
-    StopSignal: "SIGTERM",
-    // The OCI specification reserves this field for Docker, which also honors it in OCI images.
-    Healthcheck: {
-      Test: ["CMD", "/usr/local/bin/etcdctl", "endpoint", "health"],
-      Interval: 30 * second,
-      Timeout: 10 * second,
-      StartPeriod: 60 * second,
-      Retries: 3,
-    },
-    Labels: {
-      "org.opencontainers.image.title": "etclite",
-      "org.opencontainers.image.description": "A drop-in etcd v3",
-      "org.opencontainers.image.version": version.name,
-      "org.opencontainers.image.revision": version.commit,
-      "org.opencontainers.image.licenses": "Apache-2.0",
-    },
-  };
-}
+const versionLabels = ({ name, commit }: Version): Record<string, string> => ({
+  "org.opencontainers.image.version": name,
+  "org.opencontainers.image.revision": commit,
+});
 
 /** Writes the image tar files to `into` and returns their names. */
 export function writeImages(into: string, version: Version, images: readonly Image[]): string[] {

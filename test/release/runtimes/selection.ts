@@ -54,6 +54,7 @@ export const runtimeDependent: readonly string[] = [
   "test/integration/commands/",
   "test/integration/local/",
   "test/integration/processes/absent-peers",
+  "test/integration/processes/container",
   "test/integration/processes/ctl-bytes",
   "test/integration/processes/signals",
   "test/integration/processes/snapshot-save",

@@ -11,6 +11,7 @@ import { documents } from "./documents.ts";
 const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/installation.md":
     "the newcomer suite runs the archive commands, and the systemd suite those for disks; the rest needs Docker or a registry",
+  "docs/operations/docker.md": "the docker suite runs it",
   "docs/operations/production-deployment.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
