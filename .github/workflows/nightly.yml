@@ -24,7 +24,6 @@ jobs:
           - suite: browser
             apt: libnss3-tools postgresql
           - suite: chart
-            apt: postgresql
           - suite: clients
             micromamba: true
           - suite: clone
@@ -44,6 +43,8 @@ jobs:
             apt: debootstrap debian-archive-keyring
             release: true
           - suite: differential --minutes 10
+          - suite: docker
+            apt: docker-compose podman
           - suite: faults --minutes 30
           - suite: faults --only self-healing
           - suite: faults --shared-log --minutes 30
@@ -57,8 +58,11 @@ jobs:
           - suite: hosts
             apt: libfaketime
           - suite: image
-            apt: umoci skopeo docker-registry
+            apt: skopeo docker-registry
             release: true
+          - suite: kubelet
+            apt: conntrack containernetworking-plugins postgresql
+            micromamba: true
           - suite: kubernetes
           - suite: leases
           - suite: limits

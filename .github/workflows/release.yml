@@ -88,7 +88,7 @@ jobs:
         run: |
           node scripts/ensure.mjs
           sudo apt-get update
-          sudo apt-get install --yes debootstrap debian-archive-keyring umoci skopeo docker-registry
+          sudo apt-get install --yes debootstrap debian-archive-keyring skopeo docker-registry docker-compose podman
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           pattern: linux-*
@@ -104,6 +104,8 @@ jobs:
           npm run release -- --native dist/native --check
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- deb
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- image
+      - run: npm run compile -- --no-aot # a suite does not start without dist/etclite
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- docker --image dist/release/*-image-linux-amd64.tar
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import type { Settings } from "../../framework/cluster/member.ts";
+import { Daemon } from "../../framework/daemon.ts";
 import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { PostgresServer } from "../../framework/postgres.ts";
@@ -10,7 +11,6 @@ import { cleanEnvironment, ServerProcess } from "../../framework/server-process.
 import { type ToolName, tool } from "../../framework/tools.ts";
 import { untilRedundant, type WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { createFiles, type Files, writeKubeconfig } from "./certificates.ts";
-import { Daemon } from "./daemon.ts";
 import { KubeClient } from "./kube-client.ts";
 
 /** A member's addresses and directory, which persist across restarts, and its current process. */

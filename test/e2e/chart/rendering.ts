@@ -56,6 +56,22 @@ export async function renderingChecks(helm: Helm, directory: string, report: Rep
     assert.deepEqual(sources(2380), [{ podSelector }]);
     assert.ok(sources(2379).includes("anywhere"));
   });
+  await report.check(
+    "a member pauses before it stops, if the kubelet can run a pause without a shell",
+    async () => {
+      const pauseOf = async (version: string, values: Values = {}) => {
+        const objects = await helm.objects({ image, ...values }, [
+          "etclite",
+          chartDir,
+          `--kube-version=${version}`,
+        ]);
+        return podOf(setsOf(objects)[0]!).containers[0].lifecycle?.preStop.sleep.seconds;
+      };
+      assert.equal(await pauseOf("1.30.0-eks-1"), 5);
+      assert.equal(await pauseOf("1.34.3", { terminationGracePeriodSeconds: 5 }), 2);
+      assert.equal(await pauseOf("1.29.9"), undefined);
+    },
+  );
   await report.check("extraArgs and extraEnv replace the chart's variables", async () => {
     const extraEnv = [{ name: "ETCD_DATA_DIR", value: "/data" }];
     const [set] = setsOf(await helm.objects({ image, extraEnv, extraArgs: ["--initial-cluster-token=a"] }));

@@ -1,16 +1,8 @@
-/** The chart with `sharedLog.url`: its objects, and its containers against a real PostgreSQL server. */
+/** The objects that the chart renders with `sharedLog.url`. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import { CodeBlocks } from "../../framework/document-session.ts";
-import { ownerPassword, PostgresServer, postgresBinDir } from "../../framework/postgres.ts";
-import { eventually, type Report } from "../../framework/report.ts";
-import { runRestoreStep } from "../../framework/restore-procedure.ts";
+import type { Report } from "../../framework/report.ts";
 import { chartDir, find, type Helm, type Values } from "./helm.ts";
-import { gateway, workloadOf } from "./node.ts";
-import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
-import { type PodSuite, runNotesCommands } from "./pods.ts";
-import { Release } from "./release.ts";
 
 const image = { repository: "registry.example.com/etclite" };
 
@@ -18,7 +10,7 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
   const url = "postgres://etclite@db/etclite";
   const variables = async (values: Values): Promise<Record<string, string>> => {
     const objects = await helm.objects({ image, ...values });
-    const { env } = workloadOf({ objects })["spec"].template.spec.containers[0];
+    const { env } = find(objects, "Deployment", "etclite")["spec"].template.spec.containers[0];
     return Object.fromEntries(env.map(({ name, value }: KubeObject) => [name, value]));
   };
   await report.check(
@@ -47,7 +39,7 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
       const render = async (values: Values, ...flags: string[]) => {
         const all = { image, sharedLog: { url }, ...values };
         const objects = await helm.objects(all, ["etclite", chartDir, ...flags]);
-        const { template } = workloadOf({ objects })["spec"];
+        const { template } = find(objects, "Deployment", "etclite")["spec"];
         return [find(objects, "ConfigMap", "etclite-cluster")["data"].ETCD_INITIAL_CLUSTER_STATE, template];
       };
       const [state, template] = await render({});
@@ -67,76 +59,4 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
     assert.equal(other["ETCD_ADVERTISE_CLIENT_URLS"], "https://etclite.default.svc:2379");
     assert.equal(other["ETCD_INITIAL_ADVERTISE_PEER_URLS"], "https://[$(POD_IP)]:2380");
   });
-}
-
-export async function sharedLogPodChecks(
-  { helm, node, report, dir }: PodSuite,
-  binary: string,
-): Promise<void> {
-  if (postgresBinDir() === undefined) return report.skipped("members", "PostgreSQL is not installed");
-  const postgres = await PostgresServer.start({ tls: true, settings: { listen_addresses: "*" } });
-  // The server's certificate does not list the address at which the Pods reach it.
-  const url = `postgres://etclite@${gateway}:${postgres.port}/etclite?sslmode=verify-ca`;
-  const release = await Release.install({
-    helm,
-    node,
-    values: { image, replicas: 3, sharedLog: { url, passwordSecret: "db", caSecret: "db" } },
-    secrets: { db: { password: ownerPassword, "ca.crt": readFileSync(postgres.caFile, "utf8") } },
-  });
-  const ctl = (args: string) => release.command(`kubectl exec deployment/etclite -- etcdctl ${args}`);
-
-  await report.check(
-    "three members replicate over peer TLS, and the commands in the notes work",
-    async () => {
-      await runNotesCommands(release);
-      for (const name of release.pods.keys())
-        await release.command(`kubectl exec ${name} -- etcdctl put ${name} kept`);
-      assert.match(await ctl("endpoint health --cluster"), /^(http:\/\/[\d.]+:2379 is healthy.*\n){3}$/);
-      await assertOnlyMembersReachPeerPort(release);
-    },
-  );
-  await report.check("a database outage fails readiness, but not liveness", async () => {
-    await postgres.stop();
-    for (const pod of release.pods.values()) {
-      assert.equal(await pod.probe("readinessProbe"), false);
-      assert.equal(await pod.probe("livenessProbe"), true);
-    }
-    await postgres.restart();
-    await release.ready();
-  });
-  await report.check("one new Pod has the data after all Pods were deleted", async () => {
-    for (const name of [...release.pods.keys()]) await release.stopPod(name);
-    postgres.pause();
-    const pod = await release.start("etclite-7d4b9c-x2x9z");
-    await eventually("the Pod is live before it has any data", () => pod.probe("startupProbe"), {
-      intervalMs: 50,
-    });
-    assert.equal(await pod.probe("readinessProbe"), false);
-    postgres.resume();
-    await pod.ready();
-    assert.equal(await ctl("get --prefix etclite- --print-value-only"), "kept\n".repeat(3));
-  });
-  await report.check(
-    "the documented restore works with Pods that may not create a log",
-    async () => {
-      await release.render({ initialClusterState: "existing" });
-      const site = { server: postgres, schema: "etclite", binary, dir };
-      const run = async (excerpt: string) => {
-        for (const line of new CodeBlocks("docs/operations/shared-log.md").take(excerpt).trim().split("\n"))
-          await release.command(line);
-      };
-      await runRestoreStep("pg_dump", site);
-      const { revision } = JSON.parse(await ctl("put etclite-lost lost -w json")).header;
-      await run("--replicas=0");
-      await runRestoreStep("pg_restore", site);
-      await runRestoreStep("utl mark-restored", site);
-      await run("--replicas=2");
-      assert.equal(await ctl("get --prefix etclite- --print-value-only"), "kept\n".repeat(3));
-      await assert.rejects(ctl(`get etclite-lost --rev=${revision}`), /has been compacted/);
-      assert.match(await ctl("endpoint health --cluster"), /^(.* is healthy.*\n){2}$/);
-    },
-    120_000,
-  );
-  await release.uninstall();
-  await postgres.stop();
 }

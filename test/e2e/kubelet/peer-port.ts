@@ -1,4 +1,4 @@
-/** Checks that a Pod outside the cluster cannot use the peer port of a release with default values. */
+/** Checks that a client that is not a member cannot use the peer port of a release with default values. */
 import assert from "node:assert/strict";
 import { get as httpGet } from "node:http";
 import { get as httpsGet, type RequestOptions } from "node:https";
@@ -17,13 +17,17 @@ function request(get: typeof httpsGet, options: RequestOptions): Promise<string>
 
 /** No NetworkPolicy is enforced here, so TLS alone has to reject the clients. */
 export async function assertOnlyMembersReachPeerPort(release: Release): Promise<void> {
-  const secret = release.secrets["etclite-members-generated-tls"]!;
-  const member = { cert: secret["tls.crt"]!, key: secret["tls.key"]! };
-  const dns = ["*.etclite-members.default.svc", "peer.identity.etclite-members.default.svc"];
+  const { data } = await release.get("secret/etclite-members-generated-tls");
+  const member = { cert: atob(data["tls.crt"]), key: atob(data["tls.key"]) };
+  const service = `etclite-members.${release.namespace}.svc`;
+  const dns = [`*.${service}`, `peer.identity.${service}`];
   const { cert, key } = await (await TestCa.create()).issue({ commonName: "etclite peer", dns });
-  for (const { address: host } of release.pods.values()) {
+
+  const pods = await release.pods();
+  assert.equal(pods.length, 3);
+  for (const { name, address: host } of pods) {
     const target = { host, port: 2380, path: "/members" };
-    assert.match(await request(httpsGet, { ...target, ...member }), /etclite-2/, "the peer certificate");
+    assert.match(await request(httpsGet, { ...target, ...member }), new RegExp(name), "the peer certificate");
     assert.equal(await request(httpGet, target), "rejected", "plain HTTP");
     assert.equal(await request(httpsGet, target), "rejected", "no certificate");
     assert.equal(await request(httpsGet, { ...target, cert, key }), "rejected", "another CA");

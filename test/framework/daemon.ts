@@ -1,8 +1,8 @@
 /** A background process whose output goes to a log file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
-import { killOnExit } from "../../framework/exec.ts";
-import { cleanEnvironment } from "../../framework/server-process.ts";
+import { killOnExit } from "./exec.ts";
+import { cleanEnvironment } from "./server-process.ts";
 
 export class Daemon {
   readonly logFile: string;
