@@ -1,4 +1,4 @@
-/** The signals that ask a process to end. */
+/** The signals that request the termination of a process. */
 
 /** Their numbers are the same on all POSIX systems. */
 const numbers = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 } as const;

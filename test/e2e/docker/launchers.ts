@@ -1,4 +1,4 @@
-/** Other programs that start the image: Podman, Testcontainers and Swarm. */
+/** Other launchers of the image: Podman, Testcontainers and Swarm. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -30,7 +30,7 @@ export async function manualSteps(release: Release, step: Step): Promise<void> {
 
     const [switchToNew, wait, remove, ...remaining] = documented("last");
     await release.run(`${switchToNew}\n${wait}`);
-    // The README says to retry this command.
+    // As documented, this command can need a retry.
     const secondId = await release.memberIdOf("etclite-1");
     await retry("the second member is removed", () => release.run(remove!.replace(" ID ", ` ${secondId} `)));
 

@@ -8,7 +8,7 @@ import { Daemon } from "../../framework/daemon.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { eventually } from "../../framework/report.ts";
 
-/** Everything that is prepared outside the private host. The programs of Kubernetes are on the PATH. */
+/** Everything that is prepared outside the private host. The binaries of Kubernetes are on the PATH. */
 export interface Setup {
   readonly dir: string;
   /** Also stores the data of the control plane. */

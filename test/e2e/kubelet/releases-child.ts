@@ -15,7 +15,7 @@ const setup = await enterHost<Setup>();
 const node = await Node.start(setup);
 const report = new Report();
 
-// The parts mostly wait for probes and pauses, so the longest one runs beside the others.
+// The parts mostly wait for probes and pauses, so the longest one runs concurrently with the rest.
 await Promise.all([
   runParts({ lifecycle: lifecycleSteps }),
   runParts({ defaults: defaultSteps, manual: manualSteps, "shared-log": sharedLogSteps }),
