@@ -19,17 +19,22 @@ const asProcessOne = ["--user", "--map-root-user", "--pid", "--kill-child", "--m
 const hasNamespaces = spawnSync("unshare", [...asProcessOne, "true"]).status === 0;
 
 describe("a command that is process 1", { skip: !hasNamespaces && "needs Linux's user namespaces" }, () => {
-  for (const [signal, expectedStatus] of [
-    ["SIGINT", 130],
-    ["SIGTERM", 143],
+  const watch = "ctl --dial-timeout=10m watch key";
+  const registeringProxy =
+    "grpc-proxy start --listen-addr=127.0.0.1:0 --resolver-prefix=proxies --resolver-ttl=60";
+
+  for (const [line, signal, expectedStatus] of [
+    [watch, "SIGINT", 130],
+    [watch, "SIGTERM", 143],
+    [registeringProxy, "SIGTERM", 143],
   ] as const) {
-    it(`exits on ${signal}`, { timeout: 60_000 }, async () => {
+    it(`exits on ${signal} while it waits for a server: ${line}`, { timeout: 60_000 }, async () => {
       const port = await freePort();
       const silentServer = createServer().listen(port, "127.0.0.1").unref();
 
       const { binary, leadingArgs = [] } = sourceCommand();
-      const watch = ["ctl", `--endpoints=127.0.0.1:${port}`, "--dial-timeout=10m", "watch", "key"];
-      const parent = spawn("unshare", [...asProcessOne, binary, ...leadingArgs, ...watch], {
+      const args = [...line.split(" "), `--endpoints=127.0.0.1:${port}`];
+      const parent = spawn("unshare", [...asProcessOne, binary, ...leadingArgs, ...args], {
         stdio: "ignore",
       });
       killOnExit(parent);

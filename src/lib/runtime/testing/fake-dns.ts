@@ -29,7 +29,7 @@ const labels = (name: string): Buffer =>
   ]);
 
 /** Returns the queried name in lower case, and the offset of the type field that follows it. */
-export function questionOf(query: Buffer): { readonly name: string; readonly end: number } {
+function questionOf(query: Buffer): { readonly name: string; readonly end: number } {
   let end = 12;
   const parts: string[] = [];
   while (query[end] !== 0) {
