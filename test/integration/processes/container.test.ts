@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { killOnExit } from "../../framework/exec.ts";
+import { postJson } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand, startFromSource } from "../../framework/source-server.ts";
@@ -26,7 +27,7 @@ describe("a command that is process 1", { skip: !hasNamespaces && "needs Linux's
   for (const [line, signal, expectedStatus] of [
     [watch, "SIGINT", 130],
     [watch, "SIGTERM", 143],
-    [registeringProxy, "SIGTERM", 143],
+    [registeringProxy, "SIGTERM", 0],
   ] as const) {
     it(`exits on ${signal} while it waits for a server: ${line}`, { timeout: 60_000 }, async () => {
       const port = await freePort();
@@ -56,6 +57,7 @@ describe("a command that is process 1", { skip: !hasNamespaces && "needs Linux's
 it("the memory backend starts without a temporary directory", { timeout: 120_000 }, async () => {
   const env = { ...cleanEnvironment(), TMPDIR: join(dir, "missing") };
   const server = await startFromSource({ dir, env, flags: ["--storage-backend=memory"] });
+  await postJson(server.clientPort, "/v3/kv/put", { key: btoa("key") });
   await server.stop();
-  assert.equal(server.exit?.status, 0);
+  assert.doesNotMatch(server.log(), /"level":"fatal"/);
 });

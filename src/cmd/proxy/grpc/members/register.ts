@@ -49,7 +49,7 @@ export async function keepRegistered(options: RegisterOptions): Promise<void> {
 }
 
 async function register({ client, logger, prefix, address, ttlSeconds, signal }: RegisterOptions) {
-  const session = await Session.open(client, ttlSeconds);
+  const session = await Session.open(client, ttlSeconds, { signal });
   try {
     const value = { Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostname() }) };
     const key = Buffer.from(`${prefix}/${address}`);
