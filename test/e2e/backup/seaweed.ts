@@ -74,7 +74,7 @@ export class Seaweed {
 }
 
 /** Prefers a `weed` binary on the PATH (for example from conda-forge), which avoids a long build. */
-export async function weed(): Promise<string> {
+async function weed(): Promise<string> {
   const found = await exec("weed", ["version"]).catch(() => undefined);
   return found?.status === 0 ? "weed" : tool("weed");
 }
