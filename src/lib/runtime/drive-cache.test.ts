@@ -4,6 +4,7 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writ
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { flushDriveCache, flushesDriveCache } from "./drive-cache.ts";
 import { loadFullSync } from "./full-sync.ts";
@@ -62,7 +63,7 @@ describe("a sync on macOS, against a stand-in for its C library", {
   async function callsOf(operation: string, { errno = 0, libraries = "lib" } = {}): Promise<string[]> {
     const dir = mkdtempSync(join(root, "run-"));
     const env = { ...process.env, LD_LIBRARY_PATH: join(root, libraries), FAIL_WITH: String(errno) };
-    const script = join(import.meta.dirname, "testing/as-on-macos.ts");
+    const script = fileURLToPath(new URL("./testing/as-on-macos.ts", import.meta.url));
     await run(process.execPath, [script, operation, dir], { cwd: dir, env });
     return readFileSync(join(dir, "calls"), "utf8").trim().split("\n");
   }
