@@ -199,3 +199,32 @@ describe("many rows", () => {
 function keyNumber(kv: Pick<KeyValue, "key">): number {
   return Number(text(kv.key).slice(1));
 }
+
+describe("a sorted range with a limit", () => {
+  const keyCount = 600;
+  const valueAt = (index: number) => `${(index * 7919) % 100}`.padStart(1000, "0");
+
+  for (const sortOrder of [SortOrder.ascend, SortOrder.descend]) {
+    it(`holds few more rows than it returns, in order ${sortOrder}`, () => {
+      const { put, range, store } = storeFixture();
+      for (let index = 0; index < keyCount; index++) put(`k${10_000 + index}`, valueAt(index));
+
+      const sorted = { sortTarget: SortTarget.value, sortOrder };
+      const { kvs } = range("k", "l", sorted);
+      for (const limit of [1, 20, 299, keyCount - 1, keyCount]) {
+        const limited = range("k", "l", { ...sorted, limit });
+        assert.equal(keysOf(limited), keysOf({ kvs: kvs.slice(0, limit) }));
+        assert.deepEqual([limited.count, limited.more], [keyCount, limit < keyCount]);
+      }
+
+      let heldBytes = 0;
+      const meter = (bytes: number) => {
+        heldBytes += bytes;
+        assert.ok(heldBytes < 200_000, `${heldBytes} bytes are held`);
+      };
+      finish(
+        store.range(rangeRequest("k", "l", { ...sorted, limit: 20 }), { rows: 256, bytes: 1000, meter }),
+      );
+    });
+  }
+});

@@ -327,11 +327,10 @@ function* scanRows(
 }
 
 /** Returns up to `rowsMax` rows of a scan. */
-function* gather(scan: MergedScan, rowsMax: number, meter?: Meter): Steps<Version[]> {
+function* gather(scan: MergedScan, rowsMax: number): Steps<Version[]> {
   const rows: Version[] = [];
   for (;;) {
-    const bytes = scan.fill(rows, rowsMax);
-    meter?.(bytes);
+    scan.fill(rows, rowsMax);
     if (scan.done || rows.length === rowsMax) return rows;
     yield;
   }
@@ -358,16 +357,51 @@ function* inOtherOrder(
   const keysOnly = defersValues || (request.keysOnly && !byValue);
 
   const scan = new MergedScan(view, span, { keysOnly, filter, expectedRows });
-  const found = yield* gather(scan, expectedRows, options.meter);
+  const { rows, more } = yield* firstInOrder(scan, request, expectedRows, options.meter);
   const count = scan.done ? scan.liveKeys : yield* countLive(view, span);
 
-  const order = rowOrder(request.sortTarget, request.sortOrder === SortOrder.descend);
-  const sorted = yield* sortInSteps(found, order, byValue ? rowsPerValueSortStep(found) : itemsPerStepMax);
-
-  const more = sorted.length > limit;
-  if (more) sorted.length = limit;
-  yield* inBatches(view, request, sorted, options, defersValues);
+  yield* inBatches(view, request, rows, options, defersValues);
   return { count, more };
+}
+
+/**
+ * Reads up to `rowsMax` rows of a scan, and returns the first `request.limit` in the order of the request. Whenever it holds twice
+ * as many, it sorts them and drops the rest. Ties stay in key order, because the sort is stable and later rows have higher keys.
+ */
+function* firstInOrder(
+  scan: MergedScan,
+  request: RangeRequest,
+  rowsMax: number,
+  meter: Meter | undefined,
+): Steps<{ readonly rows: Version[]; readonly more: boolean }> {
+  const limit = limitOf(request);
+  const byValue = request.sortTarget === SortTarget.value;
+  const order = rowOrder(request.sortTarget, request.sortOrder === SortOrder.descend);
+  let rows: Version[] = [];
+  let heldBytes = 0;
+  let droppedRows = 0;
+
+  for (;;) {
+    const addedBytes = scan.fill(rows, rowsMax - droppedRows, defaultBatches.bytes);
+    meter?.(addedBytes);
+    heldBytes += addedBytes;
+
+    const isLast = scan.done || rows.length + droppedRows === rowsMax;
+    if (isLast || rows.length >= 2 * limit) {
+      rows = yield* sortInSteps(rows, order, byValue ? rowsPerValueSortStep(rows) : itemsPerStepMax);
+
+      // The mean size is close enough for the meter, and needs no pass over the rows.
+      const excessRows = Math.max(0, rows.length - limit);
+      const excessBytes = excessRows === 0 ? 0 : Math.floor((heldBytes * excessRows) / rows.length);
+      meter?.(-excessBytes);
+      heldBytes -= excessBytes;
+      rows.length -= excessRows;
+      droppedRows += excessRows;
+    }
+
+    if (isLast) return { rows, more: droppedRows > 0 };
+    yield;
+  }
 }
 
 /** Encodes sorted rows. If they are `withoutValues`, it reads each of them again. */
