@@ -37,8 +37,8 @@ export class Housekeeper {
   #lastVerified: string | undefined;
   /** The last index of each history by the ID of its tip, as of the previous run. */
   #endIndexes = new Map<string, number>();
-  /** The latest snapshot of this member's history, and since when it is known on the monotonic clock. */
-  #latestSnapshot: { readonly name: string | undefined; readonly sinceMs: number } | undefined;
+  /** Since when each snapshot of this member's history is known, on the monotonic clock. */
+  #knownSinceMs = new Map<string, number>();
   /** The tips of the replaced histories that the log has named. */
   #loggedReplaced = "";
   #problem: RestoreProblem | undefined;
@@ -205,11 +205,11 @@ export class Housekeeper {
   #retentionContext(history: History, verified: string | undefined): RetentionContext {
     const { settings, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
-    const name = history.snapshots.at(-1)?.name;
-    const known = this.#latestSnapshot;
-    const sinceMs = known !== undefined && known.name === name ? known.sinceMs : nowMs;
-    this.#latestSnapshot = { name, sinceMs };
-    return { policy: settings, history, verified, wallMs: clock.wallMs(), observedMs: nowMs - sinceMs };
+    const known = this.#knownSinceMs;
+    this.#knownSinceMs = new Map(history.snapshots.map(({ name }) => [name, known.get(name) ?? nowMs]));
+
+    const observedMs = new Map([...this.#knownSinceMs].map(([name, sinceMs]) => [name, nowMs - sinceMs]));
+    return { policy: settings, history, verified, wallMs: clock.wallMs(), observedMs };
   }
 
   /** @throws the first error, after deleting what can be deleted. */

@@ -14,6 +14,8 @@ interface Scenario {
   readonly keep?: number;
   /** For how long the latest snapshots have been known. */
   readonly observedSeconds?: number;
+  /** Replaces that for single snapshots. */
+  readonly observedByIndex?: Readonly<Record<number, number>>;
   /** The index of the verified snapshot. Default: the latest. */
   readonly verified?: number;
 }
@@ -23,13 +25,15 @@ async function expired({ target }: TestBackup, scenario: Scenario): Promise<stri
   const catalog = await readCatalog(target);
   const history = catalog.histories.find(({ tip }) => tip.id === scenario.own)!;
   const verified = history.snapshots.findLast(({ index }) => index <= (scenario.verified ?? index))?.name;
+  const observedSecondsOf = (index: number) =>
+    scenario.observedByIndex?.[index] ?? scenario.observedSeconds ?? 0;
   const found: string[] = [];
   for await (const batch of expiredFiles(target, catalog, {
     policy: { retentionMs: (scenario.retentionSeconds ?? 0) * 1000, snapshotsMax: scenario.keep ?? 0 },
     history,
     verified,
     wallMs: beginMs + 1000 * day * 1000,
-    observedMs: (scenario.observedSeconds ?? 0) * 1000,
+    observedMs: new Map(history.snapshots.map(({ name, index }) => [name, observedSecondsOf(index) * 1000])),
   })) {
     for (const file of batch.map((name) => parseName(name)!)) {
       if (file.kind === "metadata") found.push("metadata");
@@ -104,6 +108,17 @@ describe("retention", () => {
     const ahead = [`snapshot 20 @${365 * day}`, `snapshot 30 @${365 * day + 10}`];
     const own = backup.timeline({ snapshotIntervalMs: 10_000 }, "snapshot 5", "snapshot 10", ...ahead);
     assert.deepEqual(await expired(backup, { own, retentionSeconds: 100, observedSeconds: 50 }), []);
+  });
+
+  it("expires the weekly snapshots of an idle cluster once it has known their successors long enough", async () => {
+    const backup = new TestBackup();
+    const weekly = [0, 1, 2, 3].map((week) => `snapshot ${week + 1} @${week * 7 * day}`);
+    const own = backup.timeline({ snapshotIntervalMs: day * 1000 }, ...weekly);
+    const scenario = { own, retentionSeconds: 10 * day };
+    assert.deepEqual(await expired(backup, scenario), []);
+
+    const observedByIndex = { 1: 21 * day, 2: 14 * day, 3: 7 * day };
+    assert.deepEqual(await expired(backup, { ...scenario, observedByIndex }), ["snapshot 1"]);
   });
 
   it("expires the snapshots of a server that runs only occasionally", async () => {

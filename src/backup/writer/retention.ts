@@ -24,8 +24,8 @@ export interface RetentionContext {
   /** The name of its latest snapshot that was read back. */
   readonly verified: string | undefined;
   readonly wallMs: number;
-  /** For how many monotonic milliseconds this process has known the history's latest snapshot. */
-  readonly observedMs: number;
+  /** For how many monotonic milliseconds this process has known each snapshot of the history, by name. */
+  readonly observedMs: ReadonlyMap<string, number>;
 }
 
 /** This many clock jumps in one direction indicate a server that runs only occasionally. */
@@ -171,7 +171,7 @@ function expiredSnapshotCount(timelines: Catalog["timelines"], context: Retentio
 /**
  * The position of the last snapshot that is older than `retentionMs`, or -1. Age is the sum of the steps between consecutive snapshots.
  * Writers schedule snapshots on the monotonic clock, so a step far longer than their interval is a clock jump or downtime, and counts
- * as zero.
+ * as zero. The steps of an idle cluster are that long too, so a snapshot is also at least as old as this process has observed it.
  */
 function lastOlderThan(
   retentionMs: number,
@@ -179,25 +179,24 @@ function lastOlderThan(
   context: RetentionContext,
 ): number {
   const { snapshots } = context.history;
-  let ageMs = context.observedMs;
+  let ageMs = 0;
   let jumps = 0;
-  let jumpedMs = 0;
+  let ageWithJumpsMs = context.observedMs.get(snapshots.at(-1)?.name ?? "") ?? 0;
 
   for (let at = snapshots.length - 1; at >= 0; at--) {
-    const { atMs, timeline } = snapshots[at]!;
-    const downtimeMs = jumps >= jumpsMax ? jumpedMs : 0;
+    const { name, atMs, timeline } = snapshots[at]!;
+    ageMs = Math.max(ageMs, context.observedMs.get(name) ?? 0);
+
+    const jumpedAgeMs = jumps >= jumpsMax ? ageWithJumpsMs : 0;
     const wallAgeMs = context.wallMs - atMs;
-    if (Math.min(ageMs + downtimeMs, wallAgeMs) > retentionMs) return at;
+    if (Math.min(Math.max(ageMs, jumpedAgeMs), wallAgeMs) > retentionMs) return at;
 
     const stepMs = atMs - (snapshots[at - 1]?.atMs ?? atMs);
     const intervalMs = timelines.get(timeline)?.info?.snapshotIntervalMs ?? Infinity;
     const isPlausible = Math.abs(stepMs) <= 1.25 * intervalMs + 60_000;
-    if (isPlausible) {
-      ageMs += stepMs;
-    } else {
-      jumps += Math.sign(stepMs);
-      jumpedMs += stepMs;
-    }
+    if (isPlausible) ageMs += stepMs;
+    else jumps += Math.sign(stepMs);
+    ageWithJumpsMs += stepMs;
   }
   return -1;
 }
