@@ -50,6 +50,18 @@ describe("a rotating log", () => {
     assert.match(names[0]!, /^etcd-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}\.log$/);
   });
 
+  it("deletes an expired file although nothing is logged", { timeout: 60_000 }, async (t) => {
+    let wallMs = nowMs;
+    const file = new RotatingFile(path(), { ...rotation, maxAgeDays: 1 }, () => wallMs, 1);
+    t.after(() => file.close());
+    file.rotate();
+    await file.cleanupDone();
+    assert.equal(readdirSync(dir).length, 2);
+
+    wallMs = nowMs + 2 * dayMs;
+    while (readdirSync(dir).length > 1) await new Promise((resolve) => setTimeout(resolve, 1));
+  });
+
   it("names rotated files by time without overwriting", async () => {
     const file = new RotatingFile(path(), rotation, () => nowMs);
     file.rotate();

@@ -48,6 +48,8 @@ const clockJumpMs = 365 * dayMs;
 const changeStepMs = 2;
 /** Minimum interval between checks for whether the file was renamed or removed. */
 const checkIntervalMs = 1_000;
+/** Rotated files also expire while nothing is logged. */
+const expiryIntervalMs = 3_600_000;
 const compressed = ".gz";
 const unfinished = ".part";
 /** As in etcd, a new log is readable only by its owner. */
@@ -72,9 +74,10 @@ export class RotatingFile {
   #changedMs: number;
   /** Background deletion and compression of rotated files. Never rejects. */
   #cleanup: Promise<void> = Promise.resolve();
+  readonly #expiryTimer: ReturnType<typeof setInterval> | undefined;
 
   /** Opens `path` for appending. Throws the system error. */
-  constructor(path: string, rotation: LogRotation, wallMs: () => number) {
+  constructor(path: string, rotation: LogRotation, wallMs: () => number, expiryMs = expiryIntervalMs) {
     this.#path = path;
     this.#rotation = rotation;
     this.#wallMs = wallMs;
@@ -84,6 +87,9 @@ export class RotatingFile {
     this.#checkedMs = wallMs();
     this.#changedMs = this.#latestChangeMs();
     this.#scheduleCleanup();
+
+    if (rotation.maxAgeDays > 0) this.#expiryTimer = setInterval(() => this.#scheduleCleanup(), expiryMs);
+    this.#expiryTimer?.unref?.();
   }
 
   /**
@@ -185,6 +191,7 @@ export class RotatingFile {
   }
 
   close(): void {
+    clearInterval(this.#expiryTimer);
     closeSync(this.fd);
   }
 
