@@ -25,12 +25,13 @@ export function estimateRowsSize(kvs: readonly KeyValue[]): number {
   return size;
 }
 
-export class ChunkWriter {
-  readonly buffers: Uint8Array[] = [];
+/** A `Gap` stands for `length` bytes that the sender of the message supplies. */
+export class ChunkWriter<Gap extends { readonly length: number } = never> {
+  readonly buffers: (Uint8Array | Gap)[] = [];
   /** Total size of `buffers` in bytes. */
   length = 0;
 
-  push(buffer: Uint8Array): void {
+  push(buffer: Uint8Array | Gap): void {
     this.buffers.push(buffer);
     this.length += buffer.length;
   }

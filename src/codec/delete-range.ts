@@ -5,11 +5,13 @@ import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
-import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "./kv.ts";
+import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue, OmittedRows } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
-import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
+import { checkFilled, lengthFieldSize, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
 const prevKvsTag = 0x1a;
+
+export type ResponseChunk = Uint8Array | OmittedRows;
 
 export function decodeDeleteRangeRequest(bytes: Uint8Array): DeleteRangeRequest {
   return readDeleteRangeRequest(new Reader(bytes), emptyDeleteRangeRequest());
@@ -67,27 +69,29 @@ export function writeDeleteRangeResponse(
 export function* encodeDeleteRangeResponseChunks(
   header: HeaderFields,
   response: DeleteRangeResponse,
-): Steps<Uint8Array[]> {
+): Steps<ResponseChunk[]> {
   if (estimateDeleteRangeSize(response) <= singlePassBytesMax)
     return [encodeDeleteRangeResponse(header, response)];
-  const chunks = new ChunkWriter();
+  const chunks = new ChunkWriter<OmittedRows>();
   yield* writeDeleteRangeChunks(chunks, header, response);
   return chunks.buffers;
 }
 
 export function* writeDeleteRangeChunks(
-  chunks: ChunkWriter,
+  chunks: ChunkWriter<OmittedRows>,
   header: HeaderFields,
   response: DeleteRangeResponse,
 ): Steps<void> {
   // The fields that precede the rows are encoded exactly like a response with no rows.
   chunks.push(encodeDeleteRangeResponse(header, { deleted: response.deleted, prevKvs: [] }));
+  if (response.omittedPrevKvs !== undefined) chunks.push(response.omittedPrevKvs);
   for (const chunk of response.encodedPrevKvs ?? []) chunks.push(chunk);
   yield* chunks.rows(prevKvsTag, response.prevKvs);
 }
 
 /** Estimates the encoded size in bytes, for comparison with `singlePassBytesMax`. */
 export function estimateDeleteRangeSize(response: DeleteRangeResponse): number {
+  if (response.omittedPrevKvs !== undefined) return Number.POSITIVE_INFINITY;
   return encodedSize(response) + estimateRowsSize(response.prevKvs);
 }
 
@@ -95,12 +99,35 @@ function encodedSize({ encodedPrevKvs }: DeleteRangeResponse): number {
   return encodedPrevKvs?.reduce((bytes, chunk) => bytes + chunk.length, 0) ?? 0;
 }
 
+/** Returns a copy of the rows of a RangeResponse as the rows of a DeleteRangeResponse, which differ only in their tags. */
+export function asPrevKvs(rangeRows: Uint8Array): Uint8Array {
+  const rows = new Uint8Array(rangeRows);
+  const reader = new Reader(rangeRows);
+  for (let at = 0; reader.more(); ) {
+    reader.tag();
+    rows[at] = prevKvsTag;
+    at += lengthFieldSize(reader.bytesField().length);
+  }
+  return rows;
+}
+
 /** Encodes the previous values of a large deletion as they are read. As objects, they would take several times the memory. */
 export class PrevKvCollector {
-  readonly #chunks = new ChunkWriter();
+  #chunks = new ChunkWriter();
   #rows: KeyValue[] = [];
+  #omitted: Mutable<OmittedRows> | undefined;
+
+  /** The size of the rows that are encoded and kept. The last few rows do not count. */
+  get encodedBytes(): number {
+    return this.#chunks.length;
+  }
 
   *add(rows: readonly KeyValue[]): Steps<void> {
+    if (this.#omitted !== undefined) {
+      this.#omitted.length += rowsSize(rows);
+      return;
+    }
+
     this.#rows.push(...rows);
     if (estimateRowsSize(this.#rows) <= singlePassBytesMax) return;
 
@@ -108,8 +135,16 @@ export class PrevKvCollector {
     this.#rows = [];
   }
 
+  /** Drops the rows, and only measures further ones. Call it at most once. */
+  omit({ key, rangeEnd }: DeleteRangeRequest): void {
+    this.#omitted = { key, rangeEnd, length: this.#chunks.length + rowsSize(this.#rows) };
+    this.#chunks = new ChunkWriter();
+    this.#rows = [];
+  }
+
   toResponse(deleted: number): DeleteRangeResponse {
     const response = { deleted, prevKvs: this.#rows };
+    if (this.#omitted !== undefined) return { ...response, omittedPrevKvs: this.#omitted };
     return this.#chunks.length === 0 ? response : { ...response, encodedPrevKvs: this.#chunks.buffers };
   }
 }

@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { LeaseId } from "../lib/ids.ts";
 import type { Prng } from "../lib/prng.ts";
+import type { ResponseChunk } from "./delete-range.ts";
 import { encodeDeleteRangeResponse, encodeDeleteRangeResponseChunks } from "./delete-range.ts";
 import * as pb from "./gen/etcdserverpb/rpc_pb.ts";
 import { type Event, EventSchema, KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
@@ -171,13 +172,13 @@ describe("large responses", () => {
   }
 
   /** Runs the encoder to completion and returns its chunks and the number of times it yielded. */
-  function collectChunks(steps: Generator<undefined, Uint8Array[], undefined>): {
+  function collectChunks(steps: Generator<undefined, ResponseChunk[], undefined>): {
     chunks: Uint8Array[];
     steps: number;
   } {
     for (let count = 0; ; count++) {
       const next = steps.next();
-      if (next.done) return { chunks: next.value, steps: count };
+      if (next.done) return { chunks: next.value as Uint8Array[], steps: count };
     }
   }
 

@@ -10,11 +10,12 @@ import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-write
 import {
   deleteRangeResponseSize,
   estimateDeleteRangeSize,
+  type ResponseChunk,
   writeDeleteRangeChunks,
   writeDeleteRangeResponse,
 } from "./delete-range.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
-import type { ResponseOp, TxnResponse } from "./kv.ts";
+import type { OmittedRows, ResponseOp, TxnResponse } from "./kv.ts";
 import {
   boolFieldSize,
   checkFilled,
@@ -48,13 +49,24 @@ export function isSmallTxnResponse(response: TxnResponse): boolean {
   return estimateTxnSize(response) <= singlePassBytesMax;
 }
 
+/** Whether any deletion has `omittedPrevKvs`. */
+export function hasOmittedRows({ responses }: TxnResponse): boolean {
+  return responses.some((op) => {
+    if (op.kind === "txn") return hasOmittedRows(op.txn);
+    return op.kind === "deleteRange" && op.deleteRange.omittedPrevKvs !== undefined;
+  });
+}
+
 /**
  * Encodes a large response in chunks, yielding between them. Returns a small response as one chunk without
  * yielding.
  */
-export function* encodeTxnResponseChunks(header: HeaderFields, response: TxnResponse): Steps<Uint8Array[]> {
+export function* encodeTxnResponseChunks(
+  header: HeaderFields,
+  response: TxnResponse,
+): Steps<ResponseChunk[]> {
   if (isSmallTxnResponse(response)) return [encodeTxnResponse(header, response)];
-  const chunks = new ChunkWriter();
+  const chunks = new ChunkWriter<OmittedRows>();
   yield* writeTxnChunks(chunks, header, response);
   return chunks.buffers;
 }
@@ -141,7 +153,11 @@ function estimateTxnSize(response: TxnResponse): number {
   return size;
 }
 
-function* writeTxnChunks(chunks: ChunkWriter, header: HeaderFields, response: TxnResponse): Steps<void> {
+function* writeTxnChunks(
+  chunks: ChunkWriter<OmittedRows>,
+  header: HeaderFields,
+  response: TxnResponse,
+): Steps<void> {
   chunks.push(encodeHeader(header));
   const succeeded = new Uint8Array(boolFieldSize(response.succeeded));
   chunks.push(checkFilled(succeeded, writeBoolField(succeeded, 0, succeededTag, response.succeeded)));
@@ -155,7 +171,7 @@ function* writeTxnChunks(chunks: ChunkWriter, header: HeaderFields, response: Tx
   }
 }
 
-function* writeResponseChunks(chunks: ChunkWriter, op: ResponseOp): Steps<void> {
+function* writeResponseChunks(chunks: ChunkWriter<OmittedRows>, op: ResponseOp): Steps<void> {
   if (op.kind === "txn") {
     if (isSmallTxnResponse(op.txn)) chunks.push(encodeTxnResponse(nestedTxnHeader, op.txn));
     else yield* writeTxnChunks(chunks, nestedTxnHeader, op.txn);

@@ -47,6 +47,8 @@ export class EncodedEvents {
   readonly #offsets: number[] = [0];
   /** Each revision with the index after its last event. */
   readonly #revisions: { readonly revision: number; end: number }[] = [];
+  /** The events continue a revision that is being fragmented. */
+  #isContinuation = false;
   /** Most watchers of a range use the same options, so the latest result is cached. */
   #latest: (SplitOptions & { readonly responses: readonly ResponseEvents[] }) | undefined;
 
@@ -73,6 +75,32 @@ export class EncodedEvents {
 
   /** Appends the encoding of `events` without copying it. Revisions must not decrease. */
   appendRun(events: readonly { readonly modRevision: number }[], { sizes, parts }: EventRun): void {
+    this.#appendChunks(parts);
+    for (let index = 0; index < events.length; index++)
+      this.#record(events[index]!.modRevision, sizes[index]!);
+  }
+
+  /** Like `appendRun`, for events of one revision. */
+  appendRevisionRun(revision: number, { sizes, parts }: EventRun): void {
+    this.#appendChunks(parts);
+    for (const size of sizes) this.#record(revision, size);
+  }
+
+  /** Returns the events that follow `sent`, the first responses of `split`. All events must belong to one fragmented revision. */
+  after(sent: readonly ResponseEvents[]): EncodedEvents {
+    const sentBytes = sent.flatMap(({ parts }) => parts).reduce((sum, { length }) => sum + length, 0);
+    const first = this.#offsets.indexOf(sentBytes);
+    const sizes = Array.from({ length: this.count - first }, (_, at) =>
+      this.#bytesOf(first + at, first + at + 1),
+    );
+
+    const rest = new EncodedEvents();
+    rest.#isContinuation = true;
+    rest.appendRevisionRun(this.lastRevision!, { sizes, parts: this.#parts(first, this.count) });
+    return rest;
+  }
+
+  #appendChunks(parts: readonly Uint8Array[]): void {
     this.#closeChunk();
     let end = this.byteLength;
     for (const part of parts) {
@@ -80,8 +108,6 @@ export class EncodedEvents {
       this.#chunks.push(part);
       this.#chunkEnds.push(end);
     }
-    for (let index = 0; index < events.length; index++)
-      this.#record(events[index]!.modRevision, sizes[index]!);
   }
 
   #record(revision: number, eventBytes: number): void {
@@ -102,7 +128,8 @@ export class EncodedEvents {
     // Normalized, so that options with the same effect share the cached result.
     const fromRevision = Math.max(options.fromRevision, first);
     const combineUpTo = Math.min(Math.max(options.combineUpTo, first), this.lastRevision ?? 0);
-    const fragmentBytes = Math.min(options.fragmentBytes, this.byteLength + 1);
+    const unfragmentedBytes = this.#isContinuation ? Number.POSITIVE_INFINITY : this.byteLength + 1;
+    const fragmentBytes = Math.min(options.fragmentBytes, unfragmentedBytes);
 
     const latest = this.#latest;
     const isCached =
@@ -133,7 +160,7 @@ export class EncodedEvents {
       const mayCombine = next !== undefined && next.revision <= combineUpTo;
       if (mayCombine && this.#bytesOf(start, next.end) < combinedBytes) continue;
 
-      const isFragmented = this.#bytesOf(start, end) >= fragmentBytes;
+      const isFragmented = this.#isContinuation || this.#bytesOf(start, end) >= fragmentBytes;
       for (let event = start + 1; isFragmented && event < end; event++) {
         const fits = this.#bytesOf(start, event + 1) + fragmentFlagBytes < fragmentBytes;
         if (fits) continue;

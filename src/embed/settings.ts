@@ -33,6 +33,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     logBytesMax: 64 * MiB,
     cacheBytes: memory.hotCacheBytes,
     rowCacheBytes: memory.rowCacheBytes,
+    prevKvBytesMax: memory.responseBytes,
     proposalBytesMax: memory.proposalBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,

@@ -41,6 +41,8 @@ export interface StateMachineSettings extends StorageSettings {
   readonly cacheBytes: number;
   /** Size limit of the store's row cache for large ranges. */
   readonly rowCacheBytes: number;
+  /** See `CacheLimits`. */
+  readonly prevKvBytesMax?: number;
   /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
 }

@@ -45,6 +45,15 @@ export interface ResponseSource {
  */
 export type Reread = () => ResponseSource;
 
+/** A message of a streaming response that is never in memory as a whole. */
+export interface PartialMessage {
+  readonly missingBytes: number;
+  /** Queues the next bytes. The result is that of `GrpcCall.write`. */
+  write(parts: readonly Uint8Array[]): boolean;
+  /** Ends the call, because the message cannot be completed. Clients see the status Internal, after which they resume watches. */
+  abort(): void;
+}
+
 /**
  * One call, as seen by its handler. Writes are ignored after `respond`, `end` or `fail`, or once `cancelled`
  * is set.
@@ -102,6 +111,8 @@ export interface GrpcCall {
    * learns of a change later than the client that made it.
    */
   writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean;
+  /** Starts a message of `bytes`. No other may be written until it is complete. Not all implementations provide it. */
+  readonly startMessage?: ((bytes: number) => PartialMessage) | undefined;
   /** Bytes of this call that are queued for sending. */
   readonly pendingBytes: number;
   /**

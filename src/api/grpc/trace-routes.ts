@@ -166,12 +166,14 @@ class TracedCall implements GrpcCall {
   readonly #isProposed: boolean;
   readonly #children: CallSpan[] = [];
   #isEnded = false;
+  readonly startMessage: GrpcCall["startMessage"];
 
   constructor(call: GrpcCall, span: CallSpan, operation: CallSpan | undefined, isProposed = false) {
     this.#call = call;
     this.#span = span;
     this.#operation = operation;
     this.#isProposed = isProposed;
+    this.startMessage = call.startMessage?.bind(call);
     call.onCancel(() => this.#end(GrpcCode.canceled, "context canceled"));
   }
 

@@ -60,6 +60,7 @@ import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { writeLeaseRevoke } from "./write/apply-lease-revoke.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
+import { PrevKvLimit } from "./write/prev-kv-limit.ts";
 
 export interface StoreOptions extends CacheLimits {
   readonly backend: ReadableBackend;
@@ -347,7 +348,8 @@ export class MvccStore {
   }
 
   applyDeleteRange(request: DeleteRangeRequest, index: RaftIndex, term: Term): Steps<DeleteRangeResponse> {
-    return this.#write(index, term, () => writeDeleteRange(this.#layers, request));
+    const limit = new PrevKvLimit(this.#layers.prevKvBytesMax);
+    return this.#write(index, term, () => writeDeleteRange(this.#layers, request, limit));
   }
 
   /**

@@ -4,7 +4,15 @@ import { type Denial, overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";
 import { largeResponseBytes } from "../admission/send-budget.ts";
-import type { CallTimes, GrpcCall, Metadata, Peer, Reread, SingleRequestHandler } from "../grpc.ts";
+import type {
+  CallTimes,
+  GrpcCall,
+  Metadata,
+  PartialMessage,
+  Peer,
+  Reread,
+  SingleRequestHandler,
+} from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import { putUint32 } from "../http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../http2/protocol.ts";
@@ -60,6 +68,8 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   #admitted: AdmittedRequest | undefined = undefined;
   /** Set for a large response that can be read again. */
   #spill: SpilledResponse | undefined = undefined;
+  /** The part of a `PartialMessage` that has not been queued yet. */
+  #missingBytes = 0;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead, plan: ServedCallPlan) {
     super(connection, id, head);
@@ -403,6 +413,39 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     return hasCapacity;
   }
 
+  startMessage(bytes: number): PartialMessage {
+    this.sendHeaders();
+    this.#countSent(bytes);
+    this.#missingBytes = bytes;
+    this.queueMessage([messagePrefix(bytes)], true);
+
+    const missingBytes = () => this.#missingBytes;
+    return {
+      get missingBytes() {
+        return missingBytes();
+      },
+      write: (parts) => this.#continueMessage(parts),
+      abort: () => this.#abortMessage(GrpcCode.internal),
+    };
+  }
+
+  #continueMessage(parts: readonly Uint8Array[]): boolean {
+    for (const part of parts) this.#missingBytes -= part.length;
+    if (this.#missingBytes < 0) throw new Error(`${this.path}: a message is longer than its prefix states`);
+    if (this.isOver) return true;
+
+    this.queueMessage(parts, true);
+    return this.#hasCapacity();
+  }
+
+  /** Trailers cannot follow an incomplete message, so the stream is reset. */
+  #abortMessage(code: GrpcCode): void {
+    if (this.isOver) return;
+    this.#finishWith(code);
+    this.reset(ErrorCode.internalError);
+    this.#cancel();
+  }
+
   #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean, isUrgent = false): boolean {
     if (this.isOver) return true;
     this.sendHeaders();
@@ -429,9 +472,13 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     // window has capacity for them.
     if (isUrgent && this.#listeners?.wantsDrain !== true) connection.sending.expedite(this);
     if (count > largeResponseBytes) connection.sendBudget.addLarge(this);
-    const { pendingBytes } = this;
-    if (pendingBytes > callPendingMaxBytes + count) this.#overflow();
-    if (pendingBytes < callHighWaterBytes) return !this.waitIfUnread();
+    if (this.pendingBytes > callPendingMaxBytes + count) this.#overflow();
+    return this.#hasCapacity();
+  }
+
+  /** If this returns false, the `onDrain` callbacks run later. */
+  #hasCapacity(): boolean {
+    if (this.pendingBytes < callHighWaterBytes) return !this.waitIfUnread();
     this.#wantDrain();
     return false;
   }
@@ -495,6 +542,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
 
   /** Fails the call without releasing its request, which the handler may still hold. */
   #fail(error: EtcdError): void {
+    if (this.#missingBytes !== 0) this.#abortMessage(error.code);
     if (this.isOver) return;
     this.#finishWith(error.code);
     this.connection.keepalive.hasSent = true;
@@ -571,7 +619,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   /** The deadline expired. */
   onTimer(): void {
     if (this.isOver) return;
-    if (this.pendingBytes > 0) {
+    if (this.pendingBytes > 0 || this.#missingBytes > 0) {
       // A message is partially sent, so trailers cannot follow. Reset the stream instead.
       this.#finishWith(GrpcCode.deadlineExceeded);
       this.reset(ErrorCode.cancel);

@@ -47,7 +47,11 @@ export class BoundedServer {
     const { server } = await startTestServer({
       clock: systemClock,
       // As in `memoryBudget`.
-      settings: { ...testSettings, rowCacheBytes: sendLimits.connectionBytes },
+      settings: {
+        ...testSettings,
+        rowCacheBytes: sendLimits.connectionBytes,
+        prevKvBytesMax: sendLimits.serverBytes,
+      },
     });
     const routes = createRoutes(server, new HealthStatus());
     const ports = new RpcServer({

@@ -8,6 +8,7 @@ import { proposeFor } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
+import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
 
 export const deleteRangeMethod: RpcMethod = {
   path: "/etcdserverpb.KV/DeleteRange",
@@ -25,8 +26,11 @@ function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
       call,
       { kind: deleteRange, request, bytes: message, origin: call },
       (error, response) => {
-        if (error) call.fail(error);
-        else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));
+        if (error) return call.fail(error);
+
+        const steps = encodeDeleteRangeResponseChunks(server.header(), response!);
+        if (response!.omittedPrevKvs === undefined) respondInSteps(server, call, withoutOmittedRows(steps));
+        else respondWithOmittedRows(server, call, steps);
       },
     );
   });

@@ -6,6 +6,7 @@ import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
   encodeTxnResponse,
   encodeTxnResponseChunks,
+  hasOmittedRows,
   isSmallTxnResponse,
 } from "../../../codec/txn-response.ts";
 import type { Steps } from "../../../lib/steps.ts";
@@ -21,6 +22,7 @@ import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
+import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
 
 export const txnMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Txn",
@@ -88,7 +90,15 @@ function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reserva
       else call.respond(encodeTxnResponse(server.header(), response!));
       return;
     }
-    const steps = encodeTxnResponseChunks(server.header(), response!);
+
+    const chunks = encodeTxnResponseChunks(server.header(), response!);
+    if (hasOmittedRows(response!)) {
+      reservation?.end();
+      respondWithOmittedRows(server, call, chunks);
+      return;
+    }
+
+    const steps = withoutOmittedRows(chunks);
     const done = (parts: Uint8Array[]) => call.respondParts(parts);
     if (reservation === undefined) respondInSteps(server, call, steps);
     else runRead(server, { call, reservation, steps, done, failed: (failure) => call.fail(failure) });
@@ -149,7 +159,7 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
       server.readTimes.txn(request, startMs, response);
       const header = server.headerAt(response.revision);
       if (isSmallTxnResponse(response)) return call.respond(encodeTxnResponse(header, response));
-      const steps = encodeTxnResponseChunks(header, response);
+      const steps = withoutOmittedRows(encodeTxnResponseChunks(header, response));
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;

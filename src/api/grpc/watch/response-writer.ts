@@ -11,13 +11,22 @@ import type { ResponseEvents } from "../../../codec/watch-events.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { EventBatch } from "../../../state/mvcc/watch/event-batch.ts";
-import { noWatchId, type WatcherInfo, type WatchSink } from "../../../state/mvcc/watch/types.ts";
+import {
+  type LargeRevision,
+  type LargeRevisionSink,
+  noWatchId,
+  type WatcherInfo,
+  type WatchSink,
+} from "../../../state/mvcc/watch/types.ts";
 import { StreamBudget } from "../../../transport/admission/backpressure.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../../transport/grpc.ts";
 import type { WatchService } from "../rpc-server.ts";
+import { type WriteSteps, writeLargeResponse } from "./large-response.ts";
 
 /** A smaller response would use much more memory in the send queue than it is charged for. */
 const largeResponseBytesMin = 1024;
+/** The size from which a revision is large for an in-process caller, which has no send budget. */
+const localBatchBytesMax = 4 * 1024 * 1024;
 
 /** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */
 interface EventResponses {
@@ -31,17 +40,25 @@ interface EventResponses {
   next: number;
 }
 
+/** The responses of one watcher to a large revision. */
+interface LargeOutput {
+  readonly events: LargeRevision;
+  readonly steps: WriteSteps;
+}
+
 /** A queued item: responses with events, or one encoded response without events. */
-type Output = EventResponses | Uint8Array;
+type Output = EventResponses | LargeOutput | Uint8Array;
 
 export class WatchResponseWriter implements WatchSink {
+  readonly large: LargeRevisionSink;
   readonly #server: WatchService;
   readonly #call: GrpcCall;
   readonly #onEnd: () => void;
   readonly #onCapacity: () => void;
   readonly #sendBudget: StreamBudget;
   #pauseTimer: Timer | undefined;
-  /** The call's send buffer is above its high-water mark. */
+  #isFlushScheduled = false;
+  /** The call's send buffer is above its high-water mark, or a large revision is being sent. */
   isFull = false;
   #queue: Output[] = [];
   /**
@@ -60,6 +77,10 @@ export class WatchResponseWriter implements WatchSink {
     this.#server = server;
     this.#call = call;
     this.#sendBudget = new StreamBudget(call, onCapacity);
+    this.large = {
+      batchBytesMax: call.peer.sendBudget?.keptBytesMax ?? localBatchBytesMax,
+      send: (watcher, events) => this.#queueLarge(watcher, events),
+    };
   }
 
   hasCapacity(): boolean {
@@ -93,6 +114,10 @@ export class WatchResponseWriter implements WatchSink {
 
   close(): void {
     this.#pauseTimer?.cancel();
+    for (const output of this.#queue) {
+      // The steps may be running, because a write can end the call.
+      if ("steps" in output) queueMicrotask(() => endLarge(output));
+    }
     this.#queue = [];
     this.#kept = undefined;
   }
@@ -141,6 +166,58 @@ export class WatchResponseWriter implements WatchSink {
     return !this.isFull;
   }
 
+  #queueLarge({ id, fragment }: WatcherInfo, events: LargeRevision): void {
+    const { revision } = events;
+    const steps = writeLargeResponse({
+      call: this.#call,
+      events,
+      head: (isFragment) => encodeWatchHead(this.#server.headerAt(revision), id, isFragment),
+      fragmentBytes: fragment ? this.#fragmentBytes(id, revision) : Number.POSITIVE_INFINITY,
+    });
+    this.#queue.push({ events, steps });
+    this.#flushLater();
+  }
+
+  #flushLater(): void {
+    this.isFull = true;
+    if (this.#isFlushScheduled) return;
+
+    this.#isFlushScheduled = true;
+    this.#server.clock.nextIteration(() => {
+      this.#isFlushScheduled = false;
+      this.#onCapacity();
+    });
+  }
+
+  /** Continues while there is capacity and time. Returns true once the revision is sent, or its watcher has ended. */
+  #writeLarge(output: LargeOutput): boolean {
+    this.#sendBudget.isReplaying = true;
+    try {
+      const isDone = this.#runSteps(output.steps);
+      if (!isDone) return false;
+    } catch (error) {
+      output.events.fail(error);
+    }
+    this.#sendBudget.isReplaying = false;
+    endLarge(output);
+    return true;
+  }
+
+  #runSteps(steps: WriteSteps): boolean {
+    while (this.#sendBudget.hasCapacity && !this.#call.cancelled) {
+      const { done, value: hasCapacity } = steps.next();
+      if (done) return true;
+      if (!hasCapacity) break;
+
+      if (this.#server.clock.iterationBudget.isOver()) {
+        this.#flushLater();
+        break;
+      }
+    }
+    this.isFull = true;
+    return false;
+  }
+
   /** etcd fragments a response that reaches the request size limit plus gRPC's overhead. */
   #fragmentBytes(watchId: bigint, revision: Revision): number {
     const head = encodeWatchHead(this.#server.headerAt(revision), watchId, false);
@@ -163,6 +240,8 @@ export class WatchResponseWriter implements WatchSink {
       this.isFull = !this.#call.writeSharedPayload(output, []);
       return true;
     }
+    if ("steps" in output) return this.#writeLarge(output);
+
     const { watchId, responses, lastRevision, replayUpTo } = output;
     const last = responses.at(-1)!.revision;
     while (!this.isFull && output.next < responses.length) {
@@ -183,4 +262,9 @@ export class WatchResponseWriter implements WatchSink {
     if (this.#call.peer.sendBudget?.hasSurplus !== true) return false;
     return parts.reduce((sum, { length }) => sum + length, 0) >= largeResponseBytesMin;
   }
+}
+
+function endLarge({ events, steps }: LargeOutput): void {
+  steps.return();
+  events.release();
 }

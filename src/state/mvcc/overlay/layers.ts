@@ -53,6 +53,8 @@ export interface CacheLimits {
   readonly countSegmentsMax?: number;
   /** Size of the tombstones in a memtable from which deletions of many keys use range tombstones. Default: 1 MiB. */
   readonly tombstoneBytesMax?: number;
+  /** Size of the previous values of one request from which its deletions return `omittedPrevKvs`. Default: no limit. */
+  readonly prevKvBytesMax?: number;
 }
 
 export class Layers {
@@ -64,6 +66,7 @@ export class Layers {
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
   readonly tombstoneBytesMax: number;
+  readonly prevKvBytesMax: number;
   /** Replaced whenever `baseRevision` changes. */
   hidden = new HiddenSpans();
   active: Memtable;
@@ -104,6 +107,7 @@ export class Layers {
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
     this.tombstoneBytesMax = limits.tombstoneBytesMax ?? 1024 * 1024;
+    this.prevKvBytesMax = limits.prevKvBytesMax ?? Number.POSITIVE_INFINITY;
     this.revision = position.revision;
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);
     this.appliedIndex = position.appliedIndex;

@@ -5,6 +5,7 @@
  */
 
 import { errors } from "../../../codec/errors/table.ts";
+import type { KeyValue } from "../../../codec/kv.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type {
   BinaryKey,
@@ -16,7 +17,7 @@ import type {
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
 import type { HiddenSpans } from "../overlay/hidden-spans.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
-import type { KeyChain, Memtable } from "../overlay/memtable.ts";
+import { type KeyChain, keyBytesOf, type Memtable, toKeyValue } from "../overlay/memtable.ts";
 import type { Deletable } from "../overlay/range-tombstones.ts";
 
 /** Held by one read from its first step to its last. */
@@ -120,6 +121,13 @@ export class ReadView {
     const inOverlay = this.touchesOverlay ? this.overlayVersionAt(key) : undefined;
     const version = inOverlay ?? this.backend.versionAt(key, this.backendRevision, link);
     return version === undefined || this.isRangeDeleted(version) ? undefined : version;
+  }
+
+  /** Like `MvccStore.keyValueAt`, for a revision up to the view's. A pinned view can read a compacted one. */
+  keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined {
+    const version = this.at(revision).versionAt(key, next?.link);
+    if (version === undefined || version.version === 0) return undefined;
+    return toKeyValue(version, keyBytesOf(version));
   }
 
   /**

@@ -15,6 +15,7 @@ import {
   collectRange,
   defaultBatches,
   type Meter,
+  readRange,
   readRevision,
   spanOfRequest,
 } from "./range.ts";
@@ -78,11 +79,24 @@ export class TxnReads {
     for (const op of ops) {
       const read = readOf(op);
       if (read !== undefined) {
-        yield* this.range(view, read);
+        yield* this.#countRows(view, read);
         yield* this.#countPutsSeenBy(read, puts);
       }
 
       if (op.kind === "put") puts.push({ key: toBinaryKey(op.put.key), value: op.put.value });
+      yield;
+    }
+  }
+
+  /** Keeps no rows. The meter counts them all the same, on behalf of the response. */
+  *#countRows(view: ReadView, request: RangeRequest): Steps<void> {
+    const revision = readRevision(request.revision, view.revision, this.#compacted);
+    for (const batch of readRange(view.at(revision), request, this.#options)) {
+      const bytes = batch?.bytes.length ?? 0;
+      this.#remainingBytes -= bytes;
+      if (this.#remainingBytes < 0) throw new TxnResponseTooLargeError();
+
+      this.#options.meter?.(bytes);
       yield;
     }
   }

@@ -3,32 +3,25 @@
  * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
  */
 
-import { keyValueFieldSize } from "../../../codec/key-value.ts";
+import { EtcdError, hasReason } from "../../../codec/errors/etcd-error.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { jumpRevisions } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { Version } from "../../../storage/backend/backend.ts";
-import { BackendCorruptError, unlessCorrupt } from "../../../storage/backend/errors.ts";
-import type { ChangeSlice, StoreEvent, VersionPages } from "../types.ts";
-import type { Cursor } from "./cursor.ts";
-import { EventBatch } from "./event-batch.ts";
-import { EventList } from "./event-list.ts";
-import type { WatchSource } from "./types.ts";
-import { VersionEvent } from "./version-event.ts";
-import type { StoreWatcher, WatcherGroup, WatcherStream } from "./watcher.ts";
+import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import type { ChangeSlice } from "../types.ts";
+import type { EventBatch } from "./event-batch.ts";
+import { PinnedRevision } from "./large-revision.ts";
+import {
+  type GroupMatch,
+  type Matches,
+  matchSlice,
+  type SliceReader,
+  sliceBytes,
+  sliceRows,
+  stepWeight,
+} from "./match-slice.ts";
+import { isFull, type StoreWatcher, type WatcherGroup, type WatcherStream } from "./watcher.ts";
 
-/** A slice ends at the first revision boundary after this many changes or bytes, previous values included. */
-const sliceRows = 512;
-const sliceBytes = 256 * 1024;
-/** The amount of work per step, in units of weight. Matching a change and sending an event each weigh 1. */
-const stepWeight = 256;
-/** The weight of a previous value: a backend read, plus its size. */
-const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
-/**
- * Maximum weight of the previous values that the synced cursor reads for one slice: about 2,000 values or 8
- * MiB.
- */
-const syncedPrevKvWeightMax = 32 * stepWeight;
 /**
  * A stream is crowded if one slice has more responses for it than this, beyond one per revision. etcd queues this many
  * responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
@@ -43,10 +36,7 @@ interface StreamLoad {
   responses: number;
 }
 
-export interface SliceDelivery {
-  readonly source: WatchSource;
-  readonly cursor: Cursor;
-  readonly isSynced: boolean;
+export interface SliceDelivery extends SliceReader {
   /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
   readonly fallBehind: (watcher: StoreWatcher) => void;
   /**
@@ -54,8 +44,8 @@ export interface SliceDelivery {
    * revision that it missed.
    */
   readonly defer: (watcher: StoreWatcher) => void;
-  /** Cancels a watcher that needs a corrupt row. */
-  readonly cancel: (watcher: StoreWatcher, error: BackendCorruptError) => void;
+  /** Cancels a watcher that needs a corrupt row, or whose large revision cannot be read. */
+  readonly cancel: (watcher: StoreWatcher, error: unknown) => void;
   /** Cancels a watcher as if the history before `revision` were compacted. */
   readonly compacted: (watcher: StoreWatcher, revision: Revision) => void;
   /** Whether the revisions that a paused stream would miss can be read later. */
@@ -70,7 +60,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   const from = cursor.position;
   const lastRevision = source.revision;
 
-  // Previous values take about half of a slice, and `match` discards the rows that do not fit.
+  // Previous values take about half of a slice, and `matchSlice` discards the rows that do not fit.
   const share = !isSynced && cursor.index.prevKvWatchers > 0 ? 0.5 : 1;
   const slice = yield* source.changes(from, share * sliceRows, share * sliceBytes);
 
@@ -82,9 +72,9 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   if (slice.corruption !== undefined) return cancelAll(delivery, slice.corruption);
   if (!isSynced) cancelLost(delivery, slice);
 
-  let matches: Map<WatcherGroup, GroupMatch>;
+  let matches: Matches;
   try {
-    matches = yield* match(delivery, slice);
+    matches = yield* matchSlice(delivery, slice);
   } catch (error) {
     if (!(error instanceof BackendCorruptError)) throw error;
     return cancelAll(delivery, error);
@@ -119,6 +109,8 @@ class SliceSender {
   /** The store's revision when the slice was read. */
   readonly #lastRevision: Revision;
   readonly #loads = new Map<WatcherStream, StreamLoad>();
+  /** The streams that are full only because they have taken this slice as a large revision. */
+  readonly #readingStreams = new Set<WatcherStream>();
   /** The work since the last pause. */
   #weight = 0;
 
@@ -128,23 +120,70 @@ class SliceSender {
     this.#lastRevision = lastRevision;
   }
 
-  *sendAll(matches: ReadonlyMap<WatcherGroup, GroupMatch>): Steps<void> {
+  *sendAll(matches: Matches): Steps<void> {
     for (const [group, matched] of matches) {
-      for (const watcher of group.watchers) {
-        const batch = matched.batchFor(watcher);
-        if (batch === undefined) continue;
-
-        const obstacle = obstacleFor(watcher, matched, batch);
-        const mustEncode = obstacle === undefined && batch.encoded(watcher.prevKv) === undefined;
-        if (mustEncode) yield* encodeFor(this.#delivery, watcher, batch);
-        this.#serve(watcher, batch, obstacle);
-
-        if (this.#weight < stepWeight) continue;
-        this.#weight = 0;
-        yield;
-      }
+      // Otherwise the encoded events of all groups would be in memory together.
+      matches.delete(group);
+      if (matched.largeRevision === undefined) yield* this.#sendBatches(group, matched);
+      else yield* this.#sendLargeRevision(group, matched, matched.largeRevision);
     }
     this.#pauseCrowded();
+  }
+
+  *#sendBatches(group: WatcherGroup, matched: GroupMatch): Steps<void> {
+    for (const watcher of group.watchers) {
+      const batch = matched.batchFor(watcher);
+      if (batch === undefined) continue;
+
+      const obstacle = obstacleFor(watcher, matched, batch);
+      const mustEncode = obstacle === undefined && batch.encoded(watcher.prevKv) === undefined;
+      if (mustEncode) yield* encodeFor(this.#delivery, watcher, batch);
+      this.#serve(watcher, batch, obstacle);
+
+      if (this.#weight < stepWeight) continue;
+      this.#weight = 0;
+      yield;
+    }
+  }
+
+  *#sendLargeRevision(group: WatcherGroup, matched: GroupMatch, revision: Revision): Steps<void> {
+    for (const watcher of group.watchers) {
+      const count = matched.countFor(watcher);
+      if (watcher.minRevision > revision || count === 0) continue;
+      this.#serveLargeRevision(watcher, revision, count);
+
+      this.#weight++;
+      if (this.#weight < stepWeight) continue;
+      this.#weight = 0;
+      yield;
+    }
+  }
+
+  #serveLargeRevision(watcher: StoreWatcher, revision: Revision, count: number): void {
+    const delivery = this.#delivery;
+    const { source, isSynced } = delivery;
+    const { stream } = watcher;
+    watcher.minRevision = revision;
+
+    if (isFull(stream) && !this.#readingStreams.has(stream)) {
+      delivery.fallBehind(watcher);
+      return;
+    }
+    // Only the synced cursor pins its history.
+    if (!isSynced && source.compactRevision > revision) {
+      delivery.compacted(watcher, source.compactRevision);
+      return;
+    }
+
+    const fail = (error: unknown) => {
+      const isCompacted = error instanceof EtcdError && hasReason(error, "compacted");
+      if (!isCompacted) delivery.cancel(watcher, error);
+      else if (watcher.state !== "ended") delivery.compacted(watcher, source.compactRevision);
+    };
+    stream.sink.large!.send(watcher, new PinnedRevision(source, watcher, revision, fail));
+    stream.full = true;
+    this.#readingStreams.add(stream);
+    markSent(delivery, watcher, count);
   }
 
   /** Sends the batch to the watcher or, if there is an obstacle, removes the watcher from the cursor. */
@@ -238,93 +277,6 @@ function cancelLost({ cursor, compacted }: SliceDelivery, { versions }: ChangeSl
 }
 
 /**
- * Matches the changes of the slice with watcher groups. If previous values reach the size limit first, ends
- * the slice early and moves the cursor back.
- */
-function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherGroup, GroupMatch>> {
-  const { source, cursor, isSynced } = delivery;
-  const matches = new Map<WatcherGroup, GroupMatch>();
-  let revision = 0;
-  let prevKvBytes = 0;
-  let prevKvsWeight = 0;
-  let weight = 0;
-
-  for (const version of versionsOf(slice)) {
-    if (version === undefined) {
-      yield;
-      continue;
-    }
-
-    const startsRevision = version.modRevision !== revision;
-    if (startsRevision && prevKvBytes >= sliceBytes) {
-      cursor.position = (version.modRevision - 1) as Revision;
-      break;
-    }
-    revision = version.modRevision;
-
-    // Never defer a revision before the compact revision, because a catch-up cursor could not read it.
-    const defers = isSynced && prevKvsWeight >= syncedPrevKvWeightMax && revision >= source.compactRevision;
-    let event: StoreEvent | undefined;
-    let needsPrevKv = false;
-    cursor.index.match(version.key, (group) => {
-      event ??= new VersionEvent(version, source);
-      let matched = matches.get(group);
-      if (matched === undefined) {
-        matched = new GroupMatch(group, source);
-        matches.set(group, matched);
-      }
-      matched.events.push(event);
-      weight++;
-
-      if (!matched.needsPrevKv(event)) return;
-      if (defers) matched.skipPrevKvs();
-      else needsPrevKv = true;
-    });
-
-    if (needsPrevKv) {
-      const { slowReads } = source;
-      const length = readPrevKv(event!);
-      prevKvBytes += length;
-      prevKvsWeight += prevKvWeight(length);
-      const wasSlow = source.slowReads !== slowReads;
-      weight += wasSlow ? stepWeight : prevKvWeight(length);
-    }
-
-    weight++;
-    if (weight < stepWeight) continue;
-    weight = 0;
-    yield;
-  }
-  return matches;
-}
-
-/** Returns the versions of a slice. Undefined stands for a pause. */
-function versionsOf({ versions, rest }: ChangeSlice): Iterable<Version | undefined> {
-  return rest ? withPauses(versions, rest) : versions;
-}
-
-/** Yields the versions, and undefined after each page of `rest`. */
-function* withPauses(first: readonly Version[], rest: VersionPages): Generator<Version | undefined> {
-  yield* first;
-  for (const page of rest) {
-    yield* page;
-    yield;
-  }
-}
-
-/**
- * Reads the event's previous value, and returns the encoded size of both key-value pairs. Returns 0 if one is corrupt,
- * which `encodeFor` then reports to the watchers that need it.
- */
-function readPrevKv(event: StoreEvent): number {
-  return unlessCorrupt(() => bytesWithPrevKv(event)) ?? 0;
-}
-
-function bytesWithPrevKv({ kv, prevKv }: StoreEvent): number {
-  return keyValueFieldSize(kv) + (prevKv === undefined ? 0 : keyValueFieldSize(prevKv));
-}
-
-/**
  * Encodes the batch for the watcher. Cancels the watcher if a value or a previous value that it needs is
  * corrupt.
  */
@@ -337,82 +289,17 @@ function* encodeFor(delivery: SliceDelivery, watcher: StoreWatcher, batch: Event
   }
 }
 
-function isFull(stream: WatcherStream): boolean {
-  if (!stream.full && stream.sink.hasCapacity?.() === false) stream.full = true;
-  return stream.full;
+function markSent({ cursor, sent }: SliceDelivery, watcher: StoreWatcher, events: number): void {
+  watcher.minRevision = (cursor.position + 1) as Revision;
+  watcher.sentSinceTick = true;
+  sent(events);
 }
 
 function send(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch, isBehind: boolean): void {
-  const { cursor, sent } = delivery;
+  const { cursor } = delivery;
   const { stream } = watcher;
-  watcher.minRevision = (cursor.position + 1) as Revision;
-  watcher.sentSinceTick = true;
-  sent(batch.events.length);
+  markSent(delivery, watcher, batch.events.length);
 
   const hasCapacity = stream.sink.events(watcher, batch, cursor.position, isBehind);
   if (!hasCapacity) stream.full = true;
-}
-
-/** The events of the slice in one group's range, and their subsets for watchers with filters. */
-class GroupMatch {
-  readonly events: EventList;
-  /**
-   * The first revision for which previous values are read, by kind of event. Watchers whose stream is full
-   * are not considered.
-   */
-  readonly #prevKvsFrom = { put: Number.POSITIVE_INFINITY, delete: Number.POSITIVE_INFINITY };
-  /** By first revision and filters. Undefined if there are no such events. */
-  #subsets: Map<number, EventBatch | undefined> | undefined;
-  #all: EventBatch | undefined;
-
-  constructor(group: WatcherGroup, source: WatchSource) {
-    this.events = new EventList(source);
-    const from = this.#prevKvsFrom;
-    for (const { prevKv, stream, noPut, noDelete, minRevision } of group.watchers) {
-      if (!prevKv || isFull(stream)) continue;
-      if (!noPut) from.put = Math.min(from.put, minRevision);
-      if (!noDelete) from.delete = Math.min(from.delete, minRevision);
-    }
-  }
-
-  needsPrevKv({ kind, modRevision }: StoreEvent): boolean {
-    return modRevision >= this.#prevKvsFrom[kind];
-  }
-
-  skipPrevKvs(): void {
-    this.#prevKvsFrom.put = Number.POSITIVE_INFINITY;
-    this.#prevKvsFrom.delete = Number.POSITIVE_INFINITY;
-  }
-
-  /**
-   * Whether the previous values of all events for the watcher were read, and therefore counted toward the
-   * slice's size limit.
-   */
-  hasPrevKvsOf({ noPut, noDelete, minRevision }: StoreWatcher): boolean {
-    const from = this.#prevKvsFrom;
-    return (noPut || from.put <= minRevision) && (noDelete || from.delete <= minRevision);
-  }
-
-  /** Returns the events that the watcher needs, or undefined if there are none. */
-  batchFor(watcher: StoreWatcher): EventBatch | undefined {
-    if (watcher.minRevision > this.events.lastRevision) return undefined;
-    const skipped = Math.max(0, watcher.minRevision - this.events.firstRevision);
-    if (skipped === 0 && watcher.unfiltered) return this.#unfiltered();
-
-    const id = 4 * skipped + (watcher.noPut ? 2 : 0) + (watcher.noDelete ? 1 : 0);
-    this.#subsets ??= new Map();
-    if (!this.#subsets.has(id)) this.#subsets.set(id, this.#wantedBy(watcher));
-    return this.#subsets.get(id);
-  }
-
-  #unfiltered(): EventBatch {
-    this.#all ??= new EventBatch(this.events);
-    return this.#all;
-  }
-
-  #wantedBy(watcher: StoreWatcher): EventBatch | undefined {
-    const events = this.events.filter((event) => watcher.wants(event));
-    if (events.length === this.events.length) return this.#unfiltered();
-    return events.length === 0 ? undefined : new EventBatch(events);
-  }
 }

@@ -29,6 +29,8 @@ export class EventList {
   /** Both are 0 while the list is empty. */
   firstRevision = 0 as Revision;
   lastRevision = 0 as Revision;
+  /** Set once the slice holds too much for any further page to keep its events. */
+  packsAll = false;
   readonly #source: Pick<MvccStore, "keyValueAt">;
   readonly #fullPages: (StoreEvent[] | PackedDeletions)[] = [];
   #page: StoreEvent[] = [];
@@ -93,7 +95,8 @@ export class EventList {
 
     const isInRun = ({ kind, modRevision }: StoreEvent) =>
       kind === "delete" && modRevision === this.lastRevision;
-    const isPacked = this.#fullPages.length >= plainPages && page.every(isInRun);
+    const mayPack = this.packsAll || this.#fullPages.length >= plainPages;
+    const isPacked = mayPack && page.every(isInRun);
     this.#fullPages.push(isPacked ? pack(page) : page);
     this.#page = [];
     this.#pageKeyBytes = 0;

@@ -1,5 +1,6 @@
 /** The interfaces that the watch hub needs from the store below it and the connection above it. */
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import type { EventRun } from "../../../codec/watch.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { MvccStore } from "../store.ts";
 import type { EventBatch } from "./event-batch.ts";
@@ -44,6 +45,8 @@ export interface WatchSink {
    * response only if the watcher `isBehind`.
    */
   events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean;
+  /** Absent if the sink takes batches of any size. */
+  readonly large?: LargeRevisionSink;
   /** The hub treats the stream as full, so that revisions accumulate. The sink must call `drained` after `delayMs`. */
   pause?(delayMs: number): void;
   /** Whether a full stream still accepts `batch`, because it already retains it for another watcher. */
@@ -60,6 +63,32 @@ export interface WatchSink {
   compacted(watchId: bigint, compactRevision: Revision): boolean;
   /** The watcher has ended because it needs a row that is corrupt or unreadable. Called even if the stream is full. */
   failed(watchId: bigint, error: EtcdError): void;
+}
+
+/** Yields consecutive encoded events, or undefined for a pause. */
+export type EventRuns = Generator<EventRun | undefined, void, undefined>;
+
+/** The events of one revision for one watcher, if they are too large to hold. */
+export interface LargeRevision {
+  readonly revision: Revision;
+  /**
+   * Produces the same bytes on every call. End an abandoned read with `return()`.
+   * @throws EtcdError ErrCompacted if a compaction could not wait; Unavailable if a snapshot has replaced the store.
+   * @throws BackendCorruptError
+   */
+  read(): EventRuns;
+  /** Ends the watcher because `read` has thrown `error`. */
+  fail(error: unknown): void;
+  /** Allows the revision to be compacted. Idempotent. */
+  release(): void;
+}
+
+/** The part of a sink that reads large revisions from the history itself. */
+export interface LargeRevisionSink {
+  /** A revision is large if the events of a watched range take more memory than this. */
+  readonly batchBytesMax: number;
+  /** Takes the place of `WatchSink.events`, and always signals backpressure. The sink must release `events`. */
+  send(watcher: WatcherInfo, events: LargeRevision): void;
 }
 
 /** A WatchCreateRequest. Only `key` is required. */

@@ -37,6 +37,12 @@ export interface WatcherStream {
   sendProgress(): void;
 }
 
+/** Whether the stream has signaled backpressure, or its connection has no send budget left. */
+export function isFull(stream: WatcherStream): boolean {
+  if (!stream.full && stream.sink.hasCapacity?.() === false) stream.full = true;
+  return stream.full;
+}
+
 export class StoreWatcher implements WatcherInfo {
   readonly id: bigint;
   readonly stream: WatcherStream;

@@ -7,13 +7,21 @@ import { noLease } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Version } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
-import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
+import { toKeyValue } from "../overlay/memtable.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
 import { isEmpty, ReadView, spanOf } from "../read/read-view.ts";
 import { KeyRemover } from "./key-remover.ts";
+import type { PrevKvLimit } from "./prev-kv-limit.ts";
+
+/** One step reads previous values of about this size. */
+const stepBytes = 512 * 1024;
 
 /** Deletes the live keys of the span in key order, including keys put earlier in the same transaction. */
-export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): Steps<DeleteRangeResponse> {
+export function* writeDeleteRange(
+  layers: Layers,
+  request: DeleteRangeRequest,
+  limit: PrevKvLimit,
+): Steps<DeleteRangeResponse> {
   const key = toBinaryKey(request.key);
   if (request.rangeEnd.length === 0) return deleteOne(layers, key, request);
 
@@ -27,9 +35,9 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
 
   for (;;) {
     const rows: Version[] = [];
-    scan.fill(rows, keysPerStep);
+    scan.fill(rows, keysPerStep, stepBytes);
     for (const row of rows) remover.remove(row.key);
-    if (request.prevKv) yield* prevKvs.add(rows.map((row) => toKeyValue(row, keyBytesOf(row))));
+    if (request.prevKv) yield* limit.collect(request, prevKvs, rows);
     if (scan.done) break;
     yield;
   }

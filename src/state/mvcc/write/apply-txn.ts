@@ -25,6 +25,7 @@ import type { LeaseLookup } from "../types.ts";
 import { writeDeleteRange } from "./apply-delete-range.ts";
 import { checkPut, withoutPrevKv, writePut } from "./apply-put.ts";
 import { comparesHold } from "./compare.ts";
+import { PrevKvLimit } from "./prev-kv-limit.ts";
 
 /** A transaction with its branches chosen. */
 export interface TxnPlan {
@@ -137,6 +138,7 @@ export function* runPlan(
   plan: TxnPlan,
   skipReads: boolean,
   reads = TxnReads.truncating(layers.compactRevision),
+  prevKvLimit = new PrevKvLimit(layers.prevKvBytesMax, () => opsOf(plan)),
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let child = 0;
@@ -159,6 +161,7 @@ export function* runPlan(
         const deleteRange = yield* writeDeleteRange(
           layers,
           skipReads ? withoutPrevKv(op.deleteRange) : op.deleteRange,
+          prevKvLimit,
         );
         responses.push({ kind: "deleteRange", deleteRange, revision: layers.writeRevision });
         break;
@@ -166,7 +169,7 @@ export function* runPlan(
       case "txn":
         responses.push({
           kind: "txn",
-          txn: yield* runPlan(layers, plan.nested[child++]!, skipReads, reads),
+          txn: yield* runPlan(layers, plan.nested[child++]!, skipReads, reads, prevKvLimit),
         });
         break;
       default:

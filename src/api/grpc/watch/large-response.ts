@@ -1,0 +1,80 @@
+/** Sends a revision that is too large to hold, with the same message boundaries as `EncodedEvents.split`. */
+
+import type { EventRun } from "../../../codec/watch.ts";
+import { EncodedEvents, type ResponseEvents } from "../../../codec/watch-events.ts";
+import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
+import type { LargeRevision } from "../../../state/mvcc/watch/types.ts";
+import type { GrpcCall } from "../../../transport/grpc.ts";
+
+/** Each step does a bounded amount of work. It yields false if it has filled the call's send buffer. */
+export type WriteSteps = Generator<boolean, void, undefined>;
+
+export interface LargeResponse {
+  readonly call: GrpcCall;
+  readonly events: LargeRevision;
+  /** Encodes the fields that precede the events. */
+  readonly head: (fragment: boolean) => Uint8Array;
+  /** See `SplitOptions`. */
+  readonly fragmentBytes: number;
+}
+
+/** The steps throw what `LargeRevision.read` throws, unless a message is incomplete. They then fail the call. */
+export function writeLargeResponse(response: LargeResponse): WriteSteps {
+  const isOneMessage = response.fragmentBytes === Number.POSITIVE_INFINITY;
+  const canSendParts = response.call.startMessage !== undefined;
+  return isOneMessage && canSendParts ? writeInParts(response) : writeMessages(response);
+}
+
+function bytesOf(run: EventRun | undefined): number {
+  return run?.sizes.reduce((sum, size) => sum + size, 0) ?? 0;
+}
+
+/** A gRPC message starts with its length, so the events are read twice. */
+function* writeInParts({ call, events, head }: LargeResponse): WriteSteps {
+  let eventBytes = 0;
+  for (const run of events.read()) {
+    const bytes = bytesOf(run);
+    noteGarbage(bytes);
+    eventBytes += bytes;
+    yield true;
+  }
+
+  const start = head(false);
+  const message = call.startMessage!(start.length + eventBytes);
+  try {
+    yield message.write([start]);
+    for (const run of events.read()) {
+      noteGarbage(bytesOf(run));
+      const hasCapacity = run === undefined || message.write(run.parts);
+      // The watcher must not fail once its client has all events.
+      if (message.missingBytes === 0) return;
+      yield hasCapacity;
+    }
+  } catch {
+    // The client resumes its watches at this revision, and the first read then reports the cause.
+  }
+  message.abort();
+}
+
+/** Holds the events of one message at a time. */
+function* writeMessages({ call, events, head, fragmentBytes }: LargeResponse): WriteSteps {
+  const { revision } = events;
+  const write = ({ fragment, parts }: ResponseEvents) => call.writeSharedPayload(head(fragment), parts);
+  const options = { fromRevision: 0, combineUpTo: 0, fragmentBytes };
+  let unsent = new EncodedEvents();
+
+  for (const run of events.read()) {
+    noteGarbage(bytesOf(run));
+    if (run !== undefined) unsent.appendRevisionRun(revision, run);
+
+    let hasCapacity = true;
+    if (unsent.byteLength >= fragmentBytes) {
+      // Further events may still fit into the last message.
+      const fragments = unsent.split(options).slice(0, -1);
+      for (const fragment of fragments) hasCapacity = write(fragment);
+      unsent = unsent.after(fragments);
+    }
+    yield hasCapacity;
+  }
+  for (const response of unsent.split(options)) write(response);
+}
