@@ -43,6 +43,7 @@ jobs:
             apt: debootstrap debian-archive-keyring
             release: true
           - suite: differential --minutes 10
+          - suite: differential --only thresholds --minutes 10
           - suite: docker
             apt: docker-compose podman
           - suite: faults --minutes 30

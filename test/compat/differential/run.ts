@@ -18,24 +18,32 @@ import { withoutKeysOnlyLeases } from "./keys-only.ts";
 import { LargeValues } from "./large.ts";
 import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
+import { runThresholds } from "./thresholds/threshold-run.ts";
 import { RandomWatches } from "./watches.ts";
 
 const { options, binary, dir } = setUpSuite(
   "differential",
   {
     etcd: { type: "string" },
+    only: { type: "string" },
     seed: { type: "string" },
     calls: { type: "string", default: "1500" },
     minutes: { type: "string", default: "1" },
   },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
+  --only thresholds
+                  aim at the thresholds of the storage format instead, with faults
   --minutes N     keep starting fresh server pairs for this long (default: 1)
   --calls N       calls per server pair (default: 1500)
   --seed N        seed of the first pair; incremented for each further pair`,
 );
 
+if (options.only !== undefined && options.only !== "thresholds") {
+  console.error(`unknown value of --only: ${options.only}; expected thresholds`);
+  process.exit(2);
+}
+
 const binaries = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
-const etcd36 = await tool("etcd-3.6");
 const finalChecks = [
   call("KV/Range", rpc.RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }),
   call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {}),
@@ -54,6 +62,10 @@ const disarms = () =>
     ),
   );
 const tally = new Map<string, number>();
+
+function countOutcome(outcome: string): void {
+  tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
+}
 
 /** Updates the generator's state from etcd's response. */
 function learn(requests: RandomRequests, sent: Call, response: Outcome): void {
@@ -93,8 +105,7 @@ async function compare(pair: Pair, sent: Call, tokens?: Two<string>): Promise<Ou
 }
 
 function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
-  const outcome = `${sent.path} ${etcd.code} ${etcd.message}`;
-  tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
+  countOutcome(`${sent.path} ${etcd.code} ${etcd.message}`);
   const found = difference(sent.path, etcd, actual);
   if (found !== undefined) throw new Error(`${sent.text}\n${found}`);
   return etcd;
@@ -144,6 +155,7 @@ async function oneSeed(seed: number, count: number): Promise<void> {
 
 /** Compares keys-only ranges with those of etcd 3.6, including their leases, while random calls change the keys and leases. */
 async function keysOnlySeed(seed: number, count: number): Promise<void> {
+  const etcd36 = await tool("etcd-3.6");
   const pair = await Pair.start({ etcd: etcd36, etclite: binary, dir: join(dir, `${seed}-keys-only`) });
   const requests = new RandomRequests(new Random(seed));
   const compareExactly = async (sent: Call) => same(sent, ...(await pair.send(sent.path, sent.messages)));
@@ -200,8 +212,12 @@ let seeds = 0;
 let failures = 0;
 do {
   try {
-    await oneSeed(seed, Number(options.calls));
-    await keysOnlySeed(seed, Number(options.calls));
+    if (options.only === "thresholds") {
+      await runThresholds(seed, { ...binaries, dir: join(dir, String(seed)) }, countOutcome);
+    } else {
+      await oneSeed(seed, Number(options.calls));
+      await keysOnlySeed(seed, Number(options.calls));
+    }
   } catch (error) {
     failures++;
     keepScratchDirs();
