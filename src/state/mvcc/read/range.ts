@@ -404,19 +404,21 @@ function* firstInOrder(
   }
 }
 
-/** Encodes sorted rows. If they are `withoutValues`, it reads each of them again. */
+/** Encodes sorted rows, and empties `rows` meanwhile so that no value is held twice. If they are `withoutValues`, it reads each of them again. */
 function* inBatches(
   view: ReadView,
   request: RangeRequest,
-  rows: readonly Version[],
+  rows: Version[],
   options: BatchOptions,
   withoutValues: boolean,
 ): Batches<void> {
   let batch: Version[] = [];
   let bytes = 0;
-  for (let at = 0; at < rows.length; at++) {
+  rows.reverse();
+  while (rows.length > 0) {
     const { slowReads } = view.layers;
-    const row = withoutValues ? view.versionAt(rows[at]!.key)! : rows[at]!;
+    const sorted = rows.pop()!;
+    const row = withoutValues ? view.versionAt(sorted.key)! : sorted;
     const valueBytes = request.keysOnly ? 0 : row.value.length;
     bytes += row.key.length + valueBytes + rowOverheadBytes;
     batch.push(row);
@@ -424,7 +426,7 @@ function* inBatches(
     const wasSlow = view.layers.slowReads !== slowReads;
     if (wasSlow || batch.length % sortedRowsPerStep === 0) yield;
 
-    const isLast = at === rows.length - 1;
+    const isLast = rows.length === 0;
     const isFull = batch.length >= options.rows || bytes >= options.bytes;
     if (!isLast && !isFull) continue;
 
