@@ -390,7 +390,7 @@ function* firstInOrder(
     if (isLast || rows.length >= 2 * limit) {
       rows = yield* sortInSteps(rows, order, byValue ? rowsPerValueSortStep(rows) : itemsPerStepMax);
 
-      // The mean size is close enough for the meter, and needs no pass over the rows.
+      // The mean size is close enough for the meter, and saves measuring each row.
       const excessRows = Math.max(0, rows.length - limit);
       const excessBytes = excessRows === 0 ? 0 : Math.floor((heldBytes * excessRows) / rows.length);
       meter?.(-excessBytes);

@@ -87,7 +87,7 @@ export interface LargeRevision {
 export interface LargeRevisionSink {
   /** A revision is large if the events of a watched range take more memory than this. */
   readonly batchBytesMax: number;
-  /** Takes the place of `WatchSink.events`, and always signals backpressure. The sink must release `events`. */
+  /** Replaces `WatchSink.events`, and always signals backpressure. The sink must release `events`. */
   send(watcher: WatcherInfo, events: LargeRevision): void;
 }
 
