@@ -22,7 +22,7 @@ import { Ledger } from "./ledger.ts";
 import { type Restore, restoreInto } from "./restore.ts";
 import { type Request, requestOf, Site, type SiteOptions } from "./site.ts";
 
-export const commands = [
+const commands = [
   "revoke",
   "rotate",
   "evict",
