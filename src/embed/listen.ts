@@ -1,18 +1,20 @@
 /** Opens the client and metrics listeners. The peer listener is in peer-port.ts. */
 import type { Config } from "../config/config.ts";
 import { stackOf } from "../lib/caught.ts";
+import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
 import { memoryGauge } from "../lib/runtime/memory-pressure.ts";
 import { openFilesMax } from "../lib/runtime/process-stats.ts";
+import type { AbsenceReason } from "../server/members/absence.ts";
 import type { Authenticator } from "../transport/admission/account.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/admission/admission.ts";
 import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes, type OriginCheck } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
 import { probeListen } from "../transport/listen/bind.ts";
-import type { Listener } from "../transport/listen/listener.ts";
 import { RpcServer, type TransportObserver } from "../transport/rpc-server.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
+import { announce, ClientPorts } from "./client-ports.ts";
 import { http2Debug } from "./http2-debug.ts";
 import { memoryBudgetOf } from "./settings.ts";
 
@@ -34,8 +36,7 @@ export interface ClientHandlers {
 export interface Ports {
   /** The server behind the client ports, exposed for its counters. */
   readonly clients: RpcServer;
-  /** The bound TCP ports of `--listen-client-urls`, in order. Unix sockets are omitted. */
-  readonly clientPorts: readonly number[];
+  readonly clientPorts: Pick<ClientPorts, "numbers" | "isOpen" | "setAbsence">;
   /** Stops accepting connections and gives in-flight requests `graceMs` to complete. */
   stop(graceMs: number): Promise<void>;
 }
@@ -58,13 +59,14 @@ export function probePorts(config: Config): Promise<void> {
 
 /**
  * Opens all client and metrics listeners. If one cannot be bound, closes the others and rejects with the
- * system error.
+ * system error. With `absence`, the client ports stay closed for now.
  */
 export async function openPorts(
   config: Config,
   logger: Logger,
   handlers: ClientHandlers,
   tls: TlsIdentity | undefined,
+  absence?: AbsenceReason,
 ): Promise<Ports> {
   const limits: GrpcLimits = {
     maxReceiveBytes: maxReceiveBytes(config),
@@ -93,42 +95,40 @@ export async function openPorts(
     return new RpcServer({ ...shared, routes, fetch, limits: all, records });
   };
   const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);
-  const plan = [
-    { server: clients, urls: config.listenClientUrls, what: "client" },
-    { server: serverOf(noRoutes, handlers.fetch), urls: config.listenClientHttpUrls, what: "client HTTP" },
-    { server: serverOf(noRoutes, handlers.fetchMetrics), urls: config.listenMetricsUrls, what: "metrics" },
-  ];
+  const metrics = serverOf(noRoutes, handlers.fetchMetrics);
+  const settings = { tls, reusePort: config.socketReusePort };
+  const hrefsOf = (urls: readonly EtcdUrl[]) => urls.map(({ href }) => href);
+  const clientPorts = new ClientPorts({
+    logger,
+    settings: { ...settings, servesFrom: handlers.servesFrom },
+    groups: [
+      { server: clients, urls: hrefsOf(config.listenClientUrls), what: "client" },
+      {
+        server: serverOf(noRoutes, handlers.fetch),
+        urls: hrefsOf(config.listenClientHttpUrls),
+        what: "client HTTP",
+      },
+    ],
+  });
+
   // As in etcd, a metrics port checks a client's address, and a client port does not.
   const metricsTls = config.clientSkipClientSanVerification ? tls : tls?.withAddressCheck();
+  const metricsSettings = { ...settings, tls: metricsTls };
 
-  const open: RpcServer[] = [];
-  const clientPorts: number[] = [];
+  const stop = async (graceMs: number) => {
+    await Promise.all([clientPorts.stop(graceMs), metrics.shutdown(graceMs)]);
+  };
+
   try {
-    for (const { server, urls, what } of plan) {
-      if (urls.length === 0) continue;
-      open.push(server);
-      const listeners = await server.listenAll(
-        urls.map(({ href }) => href),
-        {
-          tls: what === "metrics" ? metricsTls : tls,
-          reusePort: config.socketReusePort,
-          servesFrom: what === "metrics" ? undefined : handlers.servesFrom,
-        },
-      );
-      if (server === clients) clientPorts.push(...listeners.flatMap(({ port }) => port ?? []));
-      announce(logger, what, listeners);
-    }
+    if (absence === undefined) await clientPorts.open();
+    announce(logger, "metrics", await metrics.listenAll(hrefsOf(config.listenMetricsUrls), metricsSettings));
   } catch (error) {
-    await Promise.all(open.map((server) => server.shutdown(0)));
+    await stop(0);
     throw error;
   }
-  return {
-    clients,
-    clientPorts,
-    stop: async (graceMs) => {
-      await Promise.all(open.map((server) => server.shutdown(graceMs)));
-    },
-  };
+
+  clientPorts.setAbsence(absence);
+  return { clients, clientPorts, stop };
 }
 
 /** Creates the policy that the client and metrics listeners share. */
@@ -142,16 +142,6 @@ function admissionOf(config: Config): Admission {
     anonymousBytes: memory.anonymousBytes,
     send: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
   });
-}
-
-/** Logs the bound addresses, as etcd does. This reveals the actual port when port 0 was configured. */
-function announce(logger: Logger, what: string, listeners: readonly Listener[]): void {
-  for (const { address, serves } of listeners) {
-    if (serves.plain) {
-      logger.info(`serving ${what} traffic insecurely; this is strongly discouraged!`, { address });
-    }
-    if (serves.secure) logger.info(`serving ${what} traffic securely`, { address });
-  }
 }
 
 const notFound: FetchHandler = () => new Response("404 page not found\n", { status: 404 });

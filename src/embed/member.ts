@@ -41,6 +41,7 @@ import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { AutomaticRestore, Backups } from "./backups.ts";
 import { createClientHandlers, reportedMetrics } from "./client-handlers.ts";
+import { shutdownGraceMs } from "./client-ports.ts";
 import { ClusterTrust } from "./cluster-trust.ts";
 import { clusterTokenOf, initialClusterOf } from "./discover.ts";
 import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
@@ -60,8 +61,6 @@ import { startTracing } from "./tracing.ts";
 import { etcliteVersion } from "./version.ts";
 import { openClaimFile, openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
 
-/** Grace period for in-flight calls during shutdown. */
-const shutdownGraceMs = 500;
 /**
  * Exceeds the time for which a removed member keeps running (see replication/raft/departure.ts), so that a
  * MemberRemove call sent to that member still gets its response.
@@ -232,7 +231,13 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const secretUse = trust && new SecretUse(trust.member, trust.connections.client);
   if (secretUse) logger.problems!.observe(() => [secretUse.expiryFault(systemClock.wallMs())]);
   const options = serverOptions({ ...startup, secretUse }, clientUrls, peerPort, backups);
-  const server = await openServer(startup, { ...options, authentication, audit: audit?.log });
+  let isListening = () => false;
+  const server = await openServer(startup, {
+    ...options,
+    authentication,
+    audit: audit?.log,
+    isListening: () => isListening(),
+  });
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   if (startup.restored) audit?.log.restored(startup.restored.details);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
@@ -255,7 +260,9 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer((graceMs) => ports.stop(graceMs));
   // Clients of a removed member must fail over immediately.
   void server.removed.then(() => ports.stop(removedGraceMs));
-  fillInPorts(clientUrls, ports.clientPorts);
+  isListening = () => ports.clientPorts.isOpen;
+  server.availability.watch(() => ports.clientPorts.setAbsence(server.availability.absence));
+  fillInPorts(clientUrls, ports.clientPorts.numbers);
   registerTransportMetrics(metrics, ports.clients, logger.problems);
   await peerPort?.open(server, backups?.checkpoint);
   const background = startBackground({ ...startup, server, tls, monitor, trust, trustBackup });
@@ -282,8 +289,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     server,
     routes: served.routes,
     metrics,
-    clientPorts: ports.clientPorts,
-    endpoint: endpointOf(config, ports.clientPorts),
+    clientPorts: ports.clientPorts.numbers,
+    endpoint: endpointOf(config, ports.clientPorts.numbers),
     hadWal: data.hasWal,
     problems: logger.problems!,
     started,

@@ -38,7 +38,7 @@ export interface PeerPortOptions {
 /** Options for connecting to peers, which is also needed before this member has joined. */
 export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress" | "redirect">;
 
-const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: DialOptions) => ({
+export const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: DialOptions) => ({
   clock: systemClock,
   logger,
   dialTimeoutMs: 1_000 + config.electionTimeoutMs,

@@ -3,7 +3,6 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import { checkIgnoredSettings } from "../config/ignored-settings.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
@@ -27,6 +26,7 @@ import {
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
 import type { BackupRecovery } from "./backup-recovery.ts";
@@ -101,8 +101,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
   #boundConfig: Config;
   /** What was last reported for the running member. */
   #staleReason: string | undefined;
-  /** Whether the member had peers when it last stopped. Undefined if it has not run. */
-  #hadPeers: boolean | undefined;
+  /** The membership when the member last stopped. Undefined if it has not run. */
+  #lastMembers: readonly KnownMember[] | undefined;
 
   constructor(options: SuperviseOptions, members: MemberList, backup: BackupRecovery | undefined) {
     this.logger = options.logger;
@@ -147,7 +147,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   onClosing(member: RunningMember, fatal: Error | undefined): void {
     void this.#members.stop();
     this.#staleReason = undefined;
-    this.#hadPeers = !member.server.corruption.isSingleMember;
+    this.#lastMembers = member.server.cluster.members();
     // A start that does not complete, for example because of a wrong setting, is not a failure of the member.
     this.#options.onClosing?.(fatal === member.failure() ? fatal : undefined);
   }
@@ -233,8 +233,14 @@ class MemberHost implements RecoveryHost<RunningMember> {
     };
 
     const { serveHalted } = await import("./halted.ts");
-    const hasPeers = this.#hadPeers ?? !listsOneMember(this.#config);
-    await serveHalted({ config: this.#config, logger: this.logger, hasPeers }, error, untilStart);
+    const config = this.#config;
+    const members = this.#lastMembers ?? parseMembers(config.initialCluster);
+    const peers = members.filter(({ name }) => name !== config.name);
+    await serveHalted(
+      { config, logger: this.logger, peers, redirect: this.#options.faults?.redirect },
+      error,
+      untilStart,
+    );
   }
 
   refusal({ data, reason }: WaitStep): Error {

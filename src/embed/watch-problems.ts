@@ -6,6 +6,7 @@ import type { Metrics } from "../lib/metrics.ts";
 import type { Fault, Problem, Problems } from "../lib/problems.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { absenceFault } from "../server/members/absence.ts";
 import { CatchUpCheck } from "../server/members/catch-up-check.ts";
 import { corruptDataProblem } from "../server/members/member-report.ts";
 
@@ -69,7 +70,9 @@ function faultsOf(
   const lacksWitness = expectsWitness && !hasWitnessVote && !pairSplit;
 
   const isLagExplained = log.problem !== undefined || status.isWalStalled || disks.isFull;
+  const { absence } = server.availability;
   return [
+    ...(absence === undefined ? [] : [absenceFault(absence)]),
     {
       kind: "no-leader",
       text: when(!server.hasLeader, "has no leader"),
@@ -111,5 +114,6 @@ function faultsOf(
         `could not take over from its peer: ${witness?.problem ?? "no witness is in use"}`,
       ),
     },
+    ...server.absentPeers.faults(),
   ];
 }

@@ -28,6 +28,8 @@ export interface ReplicatedLog {
   readonly outage?: "member" | "cluster" | undefined;
   /** The highest index that this member knows to be committed. */
   readonly commitIndex: RaftIndex;
+  /** How long this member has had uncommitted entries without any being committed. Undefined if it stores none. */
+  readonly uncommittedMs?: number;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
   /** On the leader, whether any member runs etcd. Elsewhere, whether the leader does. `possible` until they have shown it. */
@@ -205,6 +207,9 @@ export interface Timing {
 }
 
 export const electionTimeoutMs = ({ tickMs, electionTicks }: Timing): number => tickMs * electionTicks;
+
+/** A condition that has lasted this long is not part of an election. @see etcd's `maxNoLeaderCnt` */
+export const lastingMs = (timing: Timing): number => 3 * electionTimeoutMs(timing);
 
 /** @see etcd's `ServerConfig.ReqTimeout` */
 export const requestTimeoutMs = (timing: Timing): number => 5_000 + 2 * electionTimeoutMs(timing);

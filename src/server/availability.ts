@@ -1,6 +1,6 @@
 /**
- * Decides whether this member should send its clients to its peers. The request path, gRPC health and readiness all
- * use this verdict. It never affects safety or the quorum. See api/grpc/redirect/DESIGN.md.
+ * Decides whether this member serves its clients, redirects them, or closes its client ports. The request path, the listeners, gRPC health
+ * and readiness all use this verdict. It never affects safety or the quorum. See api/grpc/redirect/DESIGN.md.
  */
 
 import type { EtcdError } from "../codec/errors/etcd-error.ts";
@@ -8,101 +8,78 @@ import { errors } from "../codec/errors/table.ts";
 import type { Clock } from "../lib/clock.ts";
 import { noMember } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { electionTimeoutMs, type ReplicatedLog, requestTimeoutMs, type Timing } from "../replication/log.ts";
+import {
+  electionTimeoutMs,
+  lastingMs,
+  type ReplicatedLog,
+  requestTimeoutMs,
+  type Timing,
+} from "../replication/log.ts";
 import type { RequestOrigin } from "../state/requests/request-kind.ts";
+import type { AbsenceReason, ServingPeers } from "./members/absence.ts";
 
-/** The reasons why a member cannot serve calls that its peers may be able to serve. */
+/** The reasons why a member redirects calls that its peers may be able to serve. */
 const impairments = {
+  leaving: "this member cannot serve, but its peers can",
   starting: "this member has not caught up with the cluster since its start",
-  stuck: "this member cannot store or apply entries",
   leaderless: "this member has no leader",
   behind: "this member is too far behind its leader",
-  diskFull: "this member's disk is full",
 } as const;
 
 export type Impairment = keyof typeof impairments;
 
-export interface MemberCondition {
-  /** Whether the other members could serve without this one. */
-  readonly isDispensable: boolean;
-  /** Whether this member has been current at any time since its start. */
-  readonly hasStarted: boolean;
-  readonly isStuck: boolean;
-  readonly hasLeader: boolean;
-  /** Whether it applies entries so late that its requests would time out. */
-  readonly isBehind: boolean;
-  readonly isDiskFull: boolean;
-  /** False if the disks of all voters that respond are known to be full. */
-  readonly mayPeerHaveSpace: boolean;
+/** The error for a call that had no effect, and that another member may serve. Only gRPC clients know `noConnection`. */
+export function redirectError({ metadata }: Pick<RequestOrigin, "metadata">, hasLeader: boolean): EtcdError {
+  if (metadata.isGrpc === true) return errors.noConnection();
+  return hasLeader ? errors.unhealthy() : errors.noLeader();
 }
 
-/** Returns undefined if the member can serve, or if no peer could do better. Clients then get the real result. */
-function impairmentOf(member: MemberCondition): Impairment | undefined {
-  if (!member.isDispensable) return undefined;
-
-  if (member.isStuck) return "stuck";
-  if (!member.hasStarted) return "starting";
-  if (!member.hasLeader) return "leaderless";
-  if (member.isBehind) return "behind";
-  if (member.isDiskFull && member.mayPeerHaveSpace) return "diskFull";
-  return undefined;
-}
-
-/** Whether a call uses gRPC itself. Clients of the HTTP protocols do not know `noConnection`, and get the real error. */
-export function usesGrpc({ metadata }: Pick<RequestOrigin, "metadata">): boolean {
-  return metadata.isGrpc === true;
-}
+type PeerEvidence = Pick<ServingPeers, "poll" | "verdict" | "latest">;
 
 export interface AvailabilityOptions {
-  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "lagMs" | "isStuck" | "isDispensable">;
-  readonly diskSpace: { readonly isFull: boolean };
-  readonly peerSpace: { readonly mayHaveSpace: boolean };
-  /** Whether an error keeps this member from applying entries. */
-  readonly cannotApply: () => boolean;
+  readonly log: Pick<
+    ReplicatedLog,
+    "leader" | "leaderAgeMs" | "isLeader" | "lagMs" | "isDispensable" | "transferLeadership"
+  >;
+  /** Returns the condition in which an etcd member would have exited, if this member is in one. */
+  readonly fault: () => "disk-full" | "stuck" | undefined;
+  readonly queryPeers: () => PeerEvidence;
   readonly settings: Timing;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly logger: Logger;
 }
 
 export class Availability {
+  /** Why the client ports are closed. Undefined while they should be open. */
+  absence: AbsenceReason | undefined;
+  /** Undefined if the member can serve, or if no peer could do better. Clients then get the real result. */
+  impairment: Impairment | undefined;
+  /** Why this member is not ready. Undefined unless an impairment has outlasted an election. */
+  problem: string | undefined;
   readonly #options: AvailabilityOptions;
   readonly #listeners: (() => void)[] = [];
-  #impairment: Impairment | undefined;
-  #sinceMs = 0;
-  #problem: string | undefined;
+  /** Set while this member has a reason to be absent. */
+  #peers: PeerEvidence | undefined;
+  #impairedMs = 0;
+  #faultMs = Number.NEGATIVE_INFINITY;
+  #transferMs = Number.NEGATIVE_INFINITY;
   #startedMs: number | undefined;
 
   constructor(options: AvailabilityOptions) {
     this.#options = options;
   }
 
-  /** The result of `impairmentOf` at the last update. */
-  get impairment(): Impairment | undefined {
-    return this.#impairment;
-  }
-
   /** Time since `impairment` last changed. */
   get ageMs(): number {
-    return this.#options.clock.monotonicMs() - this.#sinceMs;
+    return this.#options.clock.monotonicMs() - this.#impairedMs;
   }
 
-  /** For how much longer the impairment may be part of an ordinary election or start. */
-  get graceMs(): number {
-    if (this.#impairment === "stuck" || this.#impairment === "diskFull") return 0;
-    return Math.max(0, electionTimeoutMs(this.#options.settings) - this.ageMs);
+  /** Whether this member has a leader, keeps up with it, and has no reason to be absent. */
+  get isFit(): boolean {
+    return this.#options.log.leader !== noMember && this.#peers === undefined && !this.#isBehind;
   }
 
-  /** Whether no member is likely to accept a write that adds data. Such a write then gets NOSPACE, whatever the impairment. */
-  get areAllDisksFull(): boolean {
-    return this.#options.diskSpace.isFull && !this.#options.peerSpace.mayHaveSpace;
-  }
-
-  /** Why this member is not ready. Undefined unless an impairment has outlasted its grace period. */
-  get problem(): string | undefined {
-    return this.#problem;
-  }
-
-  /** Calls `listener` whenever `impairment` or `problem` has changed. It must not call into the log. */
+  /** Calls `listener` whenever `absence`, `impairment` or `problem` has changed. It must not call into the log. */
   watch(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -113,51 +90,85 @@ export class Availability {
     this.update();
   }
 
-  /** Call on each tick, and after a change of the leader or the membership. */
+  /** Call once per heartbeat interval. */
+  tick(nowMs: number): void {
+    const { log, settings } = this.#options;
+    this.update();
+
+    // A transfer pauses the cluster's writes, so one that has failed is not repeated at once.
+    const successor = this.#peers?.verdict === "serving" ? this.#peers.latest : undefined;
+    const isDue = log.isLeader && nowMs - this.#transferMs >= requestTimeoutMs(settings);
+    if (successor === undefined || !isDue) return;
+
+    this.#transferMs = nowMs;
+    log.transferLeadership(successor.id).catch(() => {});
+  }
+
+  /** Call after a change of the leader, the membership or `fault`. */
   update(): void {
-    const impairment = impairmentOf(this.#observe());
-    const isNew = impairment !== this.#impairment;
-    if (isNew) {
-      this.#impairment = impairment;
-      this.#sinceMs = this.#options.clock.monotonicMs();
-    }
+    const { settings, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (!this.#isBehind) this.#startedMs ??= nowMs;
 
-    const isConfirmed = this.#problem !== undefined || this.graceMs === 0;
+    const absence = this.#checkAbsence(nowMs);
+    const impairment = absence === undefined ? this.#currentImpairment() : "leaving";
+    if (impairment !== this.impairment) this.#impairedMs = nowMs;
+
+    const isConfirmed = (absence ?? this.problem) !== undefined || this.ageMs >= electionTimeoutMs(settings);
     const problem = impairment !== undefined && isConfirmed ? impairments[impairment] : undefined;
-    if (!isNew && problem === this.#problem) return;
+    if (absence === this.absence && impairment === this.impairment && problem === this.problem) return;
 
-    if (problem !== this.#problem) this.#log(problem);
-    this.#problem = problem;
+    if (problem !== this.problem) this.#log(problem);
+    this.absence = absence;
+    this.impairment = impairment;
+    this.problem = problem;
     for (const listener of this.#listeners) listener();
   }
 
-  /** The error for a write that the full disk has kept from being proposed. */
-  diskFullError(origin: RequestOrigin | undefined): EtcdError {
-    this.update();
-    if (this.areAllDisksFull) return errors.noSpace();
-
-    const isRedirected = this.#impairment !== undefined && origin !== undefined && usesGrpc(origin);
-    return isRedirected ? errors.noConnection() : errors.noSpace();
+  /** A leader is never behind: under an overload of all members, clients must still have one that serves them. */
+  get #isBehind(): boolean {
+    const { log, settings, clock } = this.#options;
+    const uptimeMs = clock.monotonicMs() - (this.#startedMs ?? Number.NEGATIVE_INFINITY);
+    return !log.isLeader && Math.min(log.lagMs, uptimeMs) > requestTimeoutMs(settings);
   }
 
-  #observe(): MemberCondition {
-    const { log, diskSpace, peerSpace, cannotApply, settings, clock } = this.#options;
-    const nowMs = clock.monotonicMs();
-    const uptimeMs = nowMs - (this.#startedMs ?? Number.NEGATIVE_INFINITY);
+  /** Queries the peers while there is a reason to leave, and returns that reason if they serve. */
+  #checkAbsence(nowMs: number): AbsenceReason | undefined {
+    const { log, queryPeers } = this.#options;
+    const reason = this.#reasonToLeave(nowMs);
+    this.#peers = reason === undefined ? undefined : (this.#peers ?? queryPeers());
+    this.#peers?.poll();
 
-    // A leader is never behind: under an overload of all members, clients must still have one that serves them.
-    const isBehind = !log.isLeader && Math.min(log.lagMs, uptimeMs) > requestTimeoutMs(settings);
-    if (!isBehind) this.#startedMs ??= nowMs;
+    const mustTransferFirst = log.isLeader && this.absence === undefined;
+    return this.#peers?.verdict === "serving" && !mustTransferFirst ? reason : undefined;
+  }
 
-    return {
-      isDispensable: log.isDispensable,
-      hasStarted: this.#startedMs !== undefined,
-      isStuck: log.isStuck === true || cannotApply(),
-      hasLeader: log.leader !== noMember,
-      isBehind,
-      isDiskFull: diskSpace.isFull,
-      mayPeerHaveSpace: peerSpace.mayHaveSpace,
-    };
+  #reasonToLeave(nowMs: number): AbsenceReason | undefined {
+    const { log, settings } = this.#options;
+    const fault = this.#options.fault();
+    if (fault !== undefined) {
+      this.#faultMs = nowMs;
+      return fault;
+    }
+
+    // A fault that comes and goes must not move the ports each time.
+    if (this.absence !== undefined && nowMs - this.#faultMs < lastingMs(settings)) return this.absence;
+
+    const hasLastingLeader = log.leader !== noMember && log.leaderAgeMs >= lastingMs(settings);
+    const isSlowStart = this.#startedMs === undefined && hasLastingLeader;
+    const isReturning = this.absence !== undefined && this.#isBehind;
+    return isSlowStart || isReturning ? "catching-up" : undefined;
+  }
+
+  #currentImpairment(): Impairment | undefined {
+    const { log, fault } = this.#options;
+    if (!log.isDispensable) return undefined;
+
+    const hasLeader = log.leader !== noMember;
+    if (hasLeader && fault() !== undefined) return this.#peers!.verdict === "none" ? undefined : "leaving";
+    if (this.#startedMs === undefined) return "starting";
+    if (!hasLeader) return "leaderless";
+    return this.#isBehind ? "behind" : undefined;
   }
 
   #log(reason: string | undefined): void {

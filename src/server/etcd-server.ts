@@ -17,6 +17,7 @@ import { LeaderCalls } from "../replication/leader-calls.ts";
 import {
   type LogFactory,
   type LogListener,
+  lastingMs,
   type ReplicatedLog,
   requestTimeoutMs,
 } from "../replication/log.ts";
@@ -24,28 +25,28 @@ import type { Proposal } from "../state/apply/proposal.ts";
 import type { Gate } from "../state/cooperative-scheduler.ts";
 import type { Lessor } from "../state/lease/lessor.ts";
 import type { Cluster } from "../state/membership/cluster.ts";
-import { formatId } from "../state/membership/member.ts";
+import { formatId, type Member } from "../state/membership/member.ts";
 import type { MvccStore } from "../state/mvcc/store.ts";
 import type { RevokedKeys } from "../state/mvcc/types.ts";
 import type { WatchHub } from "../state/mvcc/watch/watch-hub.ts";
 import { leaseRevoke } from "../state/requests/lease/lease-revoke.ts";
-import type { ProposalDone, ProposedRequest } from "../state/requests/request-kind.ts";
+import type { ProposalDone, ProposedRequest, RequestOrigin } from "../state/requests/request-kind.ts";
 import { StateMachine, type StateObserver } from "../state/state-machine.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { Authentication, type AuthenticationHost, noTokens } from "./auth/authentication.ts";
-import { Availability } from "./availability.ts";
+import { Availability, redirectError } from "./availability.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { StoreHashes } from "./corruption/store-hashes.ts";
 import { CommittedRevocations } from "./leases/committed-revocations.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
+import { AbsentPeers, ServingPeers } from "./members/absence.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
 import { MemberMaintenance, releaseMsMax, stepDownMsMax } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
-import { PeerSpace } from "./members/peer-space.ts";
 import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
@@ -84,6 +85,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly corruptionChecks: CorruptionChecks;
   readonly hashes: StoreHashes;
   readonly availability: Availability;
+  readonly absentPeers: AbsentPeers;
   readonly status: MemberStatus;
   /** Status reports of all members. */
   readonly memberStates: MemberStates;
@@ -98,7 +100,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   servesAll = false;
   readonly #options: EtcdServerOptions;
   readonly #headerPrefix: Uint8Array;
-  readonly #peerSpace: PeerSpace;
   readonly #proposer: Proposer;
   readonly #largeWrites: LargeWrites;
   readonly #leaderCalls: LeaderCalls;
@@ -174,22 +175,38 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.downgrades = new Downgrades(shared);
     this.corruptionChecks = new CorruptionChecks(shared);
     this.hashes = new StoreHashes(shared);
-    this.status = new MemberStatus({ ...shared, corruption: this.corruption });
+    this.status = new MemberStatus({
+      ...shared,
+      corruption: this.corruption,
+      isServing: () => this.#isServing,
+    });
     this.memberStates = new MemberStates({ ...shared, own: () => this.status.report() });
     this.maintenance = new MemberMaintenance({ ...shared, leases: this.leases });
     this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
     const warnAfterMs = settings.warningApplyDurationMs;
     this.readTimes = new ReadTimes({ ...shared, warnAfterMs, slowTraces: this.slowTraces });
-    this.#peerSpace = new PeerSpace(shared);
+    this.absentPeers = new AbsentPeers(shared);
     this.availability = this.#createAvailability();
   }
 
   #createAvailability(): Availability {
-    const availability = new Availability({
+    const { settings, clock, peers, diskSpace } = this.#options;
+    const { cluster, log } = this;
+    const otherVoters = () => cluster.voters().filter(({ id }) => id !== cluster.localId);
+    const report = (peer: Member) => {
+      const reason = availability.absence;
+      return peers.report(peer, { absence: reason && { member: formatId(cluster.localId), reason } });
+    };
+    const fault = () => {
+      if (diskSpace.isFull) return "disk-full";
+      return log.isStuck === true || this.#writeError !== undefined ? "stuck" : undefined;
+    };
+
+    const availability: Availability = new Availability({
       ...this.#options,
-      log: this.log,
-      peerSpace: this.#peerSpace,
-      cannotApply: () => this.#hasFailed || this.#writeError !== undefined,
+      log,
+      fault,
+      queryPeers: () => new ServingPeers({ settings, clock, peers: otherVoters, report }),
     });
     availability.watch(() => this.#updateServesAll());
     return availability;
@@ -306,11 +323,28 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     else if (corrupt) done(corrupt);
     // A full disk affects only this member. An alarm would block writes on its peers too.
     else if (addedBytes > 0 && this.#options.diskSpace.isFull)
-      done(new NotAppliedError(this.availability.diskFullError(request.origin)));
+      done(new NotAppliedError(this.#diskFullError(request.origin)));
     else if (!this.quota.hasSpaceFor(addedBytes))
       this.quota.raiseAlarm(() => done(new NotAppliedError(errors.noSpace())));
     else if (!mayDeleteTooMuch(request, this.machine)) this.#proposer.propose(request, done);
     else void proposeDeletion(request, done, this.#proposer, this.machine, this.#options.diskSpace);
+  }
+
+  /** The error for a write that was admitted before the disk became full, or by a member whose peers do not serve. */
+  #diskFullError(origin: RequestOrigin | undefined): EtcdError {
+    this.availability.update();
+    const isRemote = origin?.peer.account !== undefined;
+    const isLeaving = this.availability.impairment === "leaving";
+    return isRemote && isLeaving ? redirectError(origin, this.hasLeader) : errors.noSpace();
+  }
+
+  /** Whether a peer that cannot serve may leave its clients to this member. */
+  get #isServing(): boolean {
+    const { log, settings } = this;
+    const commitsWrites =
+      log.problem === undefined && Math.max(log.uncommittedMs ?? 0, log.stalledMs) < lastingMs(settings);
+    const isOpen = !this.isStopped && !this.#isLearner && (this.#options.isListening?.() ?? true);
+    return isOpen && commitsWrites && this.availability.isFit;
   }
 
   get #writeError(): EtcdError | undefined {
@@ -437,8 +471,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#lastTickMs = nowMs;
     this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
-    this.#peerSpace.tick(nowMs);
-    this.availability.update();
+    this.availability.tick(nowMs);
     this.leases.tick();
     this.#clusterVersions.tick(nowMs);
     this.machine.storage.snapshots.tick(nowMs);
@@ -474,7 +507,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#hasFailed = true;
     this.machine.abandon();
     this.#stopRequests();
-    this.availability.update();
     this.#options.onFatal(error);
   }
 
@@ -493,7 +525,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       // A replayed entry must not raise an alarm that the cluster has resolved since.
       quotaLeftBytes: () => this.quota.leftBytes,
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
-      diskFullError: ({ request }) => this.availability.diskFullError(request?.origin),
+      diskFullError: ({ request }) => this.#diskFullError(request?.origin),
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),
       failed: (error) => this.#failed(error),
     };

@@ -7,6 +7,7 @@ import type { LeaseId, MemberId } from "../lib/ids.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { RaftPeers } from "../replication/raft/options.ts";
 import type { Member } from "../state/membership/member.ts";
+import type { AbsenceNotice } from "./members/absence.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
 /**
@@ -38,11 +39,17 @@ export interface MaintenanceTask {
   readonly memberId: MemberId;
 }
 
+export interface ReportQuery {
+  /** Whether to use a new connection. */
+  readonly reconnects?: boolean;
+  readonly absence?: AbsenceNotice | undefined;
+}
+
 export interface PeerQueries {
   /** Rejects if the member is unreachable. */
   versions(member: Member): Promise<MemberVersions>;
   /** Fetches a member's status report. Rejects if it is unreachable. */
-  report(member: Member, reconnects?: boolean): Promise<MemberReport>;
+  report(member: Member, query?: ReportQuery): Promise<MemberReport>;
   /** Fetches a member's audit records for `revisions`. Rejects if it is unreachable. */
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
   /** Resolves when `member` has completed `task`. Rejects with its EtcdError, or with another error if it is unreachable. */

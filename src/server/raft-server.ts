@@ -17,7 +17,10 @@ export type RaftServerSettings = EtcdServerSettings & RaftSettings;
 
 export interface RaftServerOptions
   extends Omit<RaftBootstrapOptions, "settings" | "audit" | "diskSpace" | "beforeStart">,
-    Pick<EtcdServerOptions, "authentication" | "audit" | "reportDetails" | "onFatal" | "onRemoved"> {
+    Pick<
+      EtcdServerOptions,
+      "authentication" | "audit" | "reportDetails" | "isListening" | "onFatal" | "onRemoved"
+    > {
   readonly settings: RaftServerSettings;
   /** Default: the disk is never full. */
   readonly diskSpace?: DiskSpaceMonitor | undefined;

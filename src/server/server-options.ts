@@ -55,6 +55,8 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly reportDetails?:
     | (() => Pick<MemberReport, "metrics" | "etcliteVersion" | "secret" | "ignoredSettings">)
     | undefined;
+  /** Whether the client ports are open. By default they are. */
+  readonly isListening?: (() => boolean) | undefined;
   readonly peers: PeerQueries;
   /** Called at most once, on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;

@@ -26,6 +26,11 @@ export interface Peer extends RemoteEnd {
   readonly sendBudget?: ConnectionSendBudget | undefined;
   /** Tracks the memory and the request rate of the connection. Absent for an in-process caller. */
   readonly account?: Account | undefined;
+  /**
+   * Ends the connection gracefully, once it is `ageMsMin` old: its open calls continue, and the client reconnects for new ones. The age
+   * limits how often a client reconnects. Absent for an in-process caller.
+   */
+  readonly drain?: ((ageMsMin: number) => void) | undefined;
 }
 
 /** Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's authority. */

@@ -203,12 +203,15 @@ export class RpcServer implements AdmittingServer {
     return listener!;
   }
 
-  /** Listens on several URLs: see `Listener.openAll`. */
+  /** Listens on several URLs: see `Listener.openAll`. May be called again once `shutdown` has resolved. */
   async listenAll(
     urls: readonly string[],
     { tls, reusePort, servesFrom }: ListenSettings = {},
   ): Promise<Listener[]> {
     const { timers } = this.#environment;
+    this.#isStopping = false;
+    this.#http1.resume();
+
     const sink = this.#createSink();
     const options = { tls, reusePort, servesFrom, sink, timers, admission: this.admission };
     const opened = await Listener.openAll(urls, options);
@@ -309,7 +312,8 @@ export class RpcServer implements AdmittingServer {
       onHttp2: (socket, peer, first) => this.#onHttp2(socket, peer, first),
       onHttp1: (socket, peer, first) => {
         this.#connectionsAccepted++;
-        this.#http1.accept(socket, this.#withBudgets(peer), first);
+        const ownPeer = this.#peerOf(peer, () => this.#http1.drain(socket));
+        this.#http1.accept(socket, ownPeer, first);
       },
       onTlsError: (cause, remoteAddress) => this.#observer.onTlsError?.(cause, remoteAddress),
       onProtocolMismatch: (reason, remoteAddress) =>
@@ -317,16 +321,30 @@ export class RpcServer implements AdmittingServer {
     };
   }
 
-  #withBudgets(peer: Peer) {
+  /** Adds what belongs to one connection. */
+  #peerOf(peer: Peer, startDrain: () => void) {
     const account = this.admission.open(this.#authenticator !== undefined, this.#authenticator);
     if (peer.secure) account.keep(overheadBytes.tls);
-    return { ...peer, sendBudget: account.sendBudget, account };
+
+    const { timers } = this.#environment;
+    const openedMs = timers.now();
+    let isDraining = false;
+    const drain = (ageMsMin: number) => {
+      if (isDraining) return;
+      isDraining = true;
+
+      const waitMs = openedMs + ageMsMin - timers.now();
+      if (waitMs > 0) timers.arm(waitMs, { onTimer: startDrain });
+      else startDrain();
+    };
+    return { ...peer, sendBudget: account.sendBudget, account, drain };
   }
 
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {
     this.#connectionsAccepted++;
     const environment = peer.secure ? this.#secureEnvironment : this.#environment;
-    const connection = new Http2Connection(environment, socket, this.#withBudgets(peer));
+    const ownPeer = this.#peerOf(peer, () => connection.drain());
+    const connection: Http2Connection = new Http2Connection(environment, socket, ownPeer);
     connection.encoding = new ResponseBlocks();
     this.#connections.add(connection);
     connection.start(first);

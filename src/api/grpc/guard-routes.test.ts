@@ -28,7 +28,7 @@ it("rejects gRPC health checks on a learner", () => {
         outcome = message;
       },
     };
-    const guarded = guard.guard(handler, { path, learnerServes }, "unary") as SingleRequestHandler;
+    const guarded = guard.guard(handler, { learnerServes }, "unary") as SingleRequestHandler;
     guarded.onRequest(call as unknown as GrpcCall, new Uint8Array(0));
     assert.equal(outcome, "etcdserver: rpc not supported for learner", path);
   }

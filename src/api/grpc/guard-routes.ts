@@ -4,7 +4,6 @@ import { errors } from "../../codec/errors/table.ts";
 import type { GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes, RpcMethod } from "./method.ts";
-import { waitingMethods } from "./redirect/needs.ts";
 import type { RedirectingServer } from "./redirect/policy.ts";
 import { Redirector } from "./redirect/redirector.ts";
 
@@ -32,25 +31,9 @@ export class RouteGuard {
   /**
    * Wraps `handler` with the checks. `kind` is "stream" if the method streams in either direction.
    */
-  guard(
-    handler: GrpcHandler,
-    { path, learnerServes }: Pick<RpcMethod, "path" | "learnerServes">,
-    kind: Kind,
-  ): GrpcHandler {
+  guard(handler: GrpcHandler, { learnerServes }: Pick<RpcMethod, "learnerServes">, kind: Kind): GrpcHandler {
     if (handler.kind === "stream") return this.#guardStream(handler, learnerServes);
-
-    const monitored = waitingMethods.includes(path) ? this.#monitored(handler) : handler;
-    return this.#guardSingle(monitored, learnerServes, kind);
-  }
-
-  #monitored(handler: SingleRequestHandler): SingleRequestHandler {
-    return {
-      kind: "single",
-      onRequest: (call, message) => {
-        this.#redirector.monitor(call);
-        handler.onRequest(call, message);
-      },
-    };
+    return this.#guardSingle(handler, learnerServes, kind);
   }
 
   #guardSingle(

@@ -177,7 +177,7 @@ export function createRoutes(
     const kind = unaryPaths.has(path) ? "unary" : "stream";
     routes.set(
       path,
-      Object.assign(guard.guard(guarded, { path, learnerServes }, kind), { isUrgent, keptBytes, isLogin }),
+      Object.assign(guard.guard(guarded, { learnerServes }, kind), { isUrgent, keptBytes, isLogin }),
     );
   }
   return routes;

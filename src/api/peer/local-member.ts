@@ -13,6 +13,7 @@ import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import type { AuditLog } from "../../server/audit/audit-log.ts";
 import type { StoreHashes } from "../../server/corruption/store-hashes.ts";
 import type { LeaseCalls } from "../../server/leases/lease-calls.ts";
+import type { AbsentPeers } from "../../server/members/absence.ts";
 import type { MemberStatus } from "../../server/members/member-status.ts";
 import type { MaintenanceTask } from "../../server/peers.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -62,6 +63,7 @@ export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;
   readonly log: LocalRaftLog;
   readonly status: Pick<MemberStatus, "versions" | "report">;
+  readonly absentPeers?: Pick<AbsentPeers, "add">;
   /** `--audit-log`. */
   readonly audit?: Pick<AuditLog, "linesAt"> | undefined;
   readonly hashes: Pick<StoreHashes, "forPeer">;

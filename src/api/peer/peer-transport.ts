@@ -16,7 +16,7 @@ import type { OutgoingSnapshot } from "../../replication/raft/options.ts";
 import type { IncomingSnapshot } from "../../replication/raft/receive-snapshot.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
-import type { LeaseTimes, MaintenanceTask, PeerHash, Peers } from "../../server/peers.ts";
+import type { LeaseTimes, MaintenanceTask, PeerHash, Peers, ReportQuery } from "../../server/peers.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 import { HttpClient } from "../../transport/http1/client.ts";
 import type { Redirect, TlsSource } from "../../transport/http1/dial.ts";
@@ -217,8 +217,8 @@ export class PeerTransport implements Peers {
     return fetchVersions(this.#routed(member), this.#requestOptions);
   }
 
-  report(member: Member, reconnects?: boolean): Promise<MemberReport> {
-    return fetchReport(this.#routed(member), this.#requestOptions, reconnects);
+  report(member: Member, query?: ReportQuery): Promise<MemberReport> {
+    return fetchReport(this.#routed(member), this.#requestOptions, query);
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {

@@ -1,7 +1,13 @@
 /** `--start` of `init` and `join`. */
 import { spawnSync } from "node:child_process";
-import type { ClusterStateResponse } from "../../codec/gen/plain.ts";
-import { clientUrlOf, type HostConfig, localMemberOf, readHostConfig } from "../etcdctl/host-config.ts";
+import type { ClusterStateResponse, MemberState } from "../../codec/gen/plain.ts";
+import {
+  clientUrlOf,
+  endpointsOf,
+  type HostConfig,
+  localMemberOf,
+  readHostConfig,
+} from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { isLocalHost } from "./addresses.ts";
 import { configFileOf } from "./configure-host.ts";
@@ -56,14 +62,24 @@ function startAdvice({ file }: HostConfig, needsRestart: boolean): string {
   return `This change needs no restart. If the member is stopped, start it: ${command}\n`;
 }
 
-/** Resolves with undefined if this host's member does not respond. */
+/** Resolves with undefined if this host's member responds neither to clients nor to its peers. */
 async function localStateOf(host: HostConfig): Promise<ClusterStateResponse | undefined> {
   // Before its restart, the member has no certificate for a new address.
   const advertised = clientUrlOf(localMemberOf(host));
   const loopback = advertised.replace(/\/\/.*:/, "//localhost:");
 
   const state = await stateAt(host.clusterSecretFile, loopback);
-  return state ?? stateAt(host.clusterSecretFile, advertised);
+  return state ?? (await stateAt(host.clusterSecretFile, advertised)) ?? stateAtPeers(host);
+}
+
+/** A member that has closed its client ports still votes, so its restart can cost the quorum. */
+async function stateAtPeers(host: HostConfig): Promise<ClusterStateResponse | undefined> {
+  const endpoints = await endpointsOf(host);
+  const states = await Promise.all(endpoints.map((endpoint) => stateAt(host.clusterSecretFile, endpoint)));
+
+  const isRunningHere = ({ member, status }: MemberState) =>
+    member!.name === host.name && status !== undefined;
+  return states.find((state) => state?.members.some(isRunningHere));
 }
 
 /** The peers cannot dial such a member, which is a risk that only its restart removes. */

@@ -132,7 +132,7 @@ export const fieldsByMessage: Readonly<Record<string, string>> = {
   "ListLevelResponse": "etclitepb.ListLevelResponse 1:header:header:ResponseHeader 2:entries:entries:LevelEntry:list 3:next:next:bytes",
   "ListRecoveryPointsRequest": "etclitepb.ListRecoveryPointsRequest",
   "ListRecoveryPointsResponse": "etclitepb.ListRecoveryPointsResponse 1:target:target:string 2:windows:windows:RecoveryWindow:list 3:problems:problems:string:list",
-  "MemberState": "etclitepb.MemberState 1:member:member:Member 2:status:status:StatusResponse 3:problem:problem:string 4:metrics:metrics:string 5:etclite_version:etcliteVersion:string 6:problems:problems:Problem:list 7:secret:secret:SecretUse 8:ignored_settings:ignoredSettings:string:list",
+  "MemberState": "etclitepb.MemberState 1:member:member:Member 2:status:status:StatusResponse 3:problem:problem:string 4:metrics:metrics:string 5:etclite_version:etcliteVersion:string 6:problems:problems:Problem:list 7:secret:secret:SecretUse 8:ignored_settings:ignoredSettings:string:list 9:is_serving:isServing:bool",
   "Problem": "etclitepb.Problem 1:kind:kind:string 2:text:text:string 3:remedy:remedy:string 4:is_critical:isCritical:bool 5:age_ms:ageMs:int64",
   "RecoveryWindow": "etclitepb.RecoveryWindow 1:timeline:timeline:string 2:from_ms:fromMs:int64 3:to_ms:toMs:int64 4:from_revision:fromRevision:int64 5:to_revision:toRevision:int64 6:snapshots:snapshots:int64 7:size_bytes:sizeBytes:int64",
   "RemoveWitnessRequest": "etclitepb.RemoveWitnessRequest",

@@ -81,6 +81,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   /** Replaced together with the store when a snapshot is installed. */
   #trimmer: LogTrimmer;
   #retainedAfter = 0 as RaftIndex;
+  /** The commit index, and the last tick at which it had advanced or no entry was waiting for it. */
+  #commitProgress = { index: 0, atMs: 0 };
   #isStopped = false;
   #isRemoved = false;
 
@@ -214,6 +216,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
 
   get commitIndex(): RaftIndex {
     return this.#options.node.commitIndex;
+  }
+
+  get uncommittedMs(): number {
+    return this.#options.clock.monotonicMs() - this.#commitProgress.atMs;
   }
 
   get lagMs(): number {
@@ -518,8 +524,11 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   #tick(): void {
-    const { clock, settings } = this.#options;
+    const { node, clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
+    const isWaiting = node.commitIndex < node.lastIndex && node.commitIndex === this.#commitProgress.index;
+    if (!isWaiting) this.#commitProgress = { index: node.commitIndex, atMs: nowMs };
+
     this.#leadership.tick(nowMs);
     if (this.isStuck) this.#reads.failAll(errors.unhealthy());
     this.#reads.tick(requestTimeoutMs(settings));

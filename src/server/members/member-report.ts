@@ -17,6 +17,8 @@ export interface MemberReport {
   /** A problem that the status does not show; empty if there is none. */
   readonly problem: string;
   readonly problems?: Problem[];
+  /** Whether the member is open to clients and commits their writes. */
+  readonly isServing?: boolean;
   /** Selected metrics, in the Prometheus text format. */
   readonly metrics?: string;
   /** Missing or empty for an etcd member. */

@@ -39,8 +39,19 @@ export function withAllProblems(states: readonly MemberState[]): (MemberState & 
   const isOwn = ({ kind, text }: Problem) =>
     kind !== "peer" || !silent.some((id) => text.includes(`member ${id}`));
 
-  return states.map(({ problems = [], ...state }) => {
-    const { status, problem: text } = state;
+  // The absence of a member is its own problem too. Only if it is silent do its peers know better.
+  const isSecondHand = ({ kind, text }: Problem) => kind === "absent" && text.startsWith("member ");
+  const absences = states.flatMap(({ problems = [] }) => problems.filter(isSecondHand));
+  const absenceOf = ({ id }: Member) => {
+    const prefix = `member ${formatId(id)} `;
+    const found = absences.find(({ text }) => text.startsWith(prefix));
+    return found && { ...found, text: found.text.slice(prefix.length) };
+  };
+
+  return states.map(({ problems: listed = [], ...state }) => {
+    const { member, status, problem: text } = state;
+    const absence = status ? undefined : absenceOf(member);
+    const problems = absence ? [absence] : listed.filter((problem) => !isSecondHand(problem));
     const kind = status ? "replication" : "no-response";
     const all = problems.length === 0 && text ? [problemOf({ kind, text })] : problems;
     return {
@@ -167,7 +178,7 @@ export class MemberStates {
     if (pending !== undefined) return pending;
 
     const report = peers
-      .report(member, reconnects)
+      .report(member, { reconnects })
       .catch((error: unknown): MemberReport => ({ problem: `does not respond: ${messageOf(error)}` }))
       .finally(() => this.#pendingReports.delete(member.id));
     this.#pendingReports.set(member.id, report);

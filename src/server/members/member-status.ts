@@ -4,7 +4,7 @@ import { errors } from "../../codec/errors/table.ts";
 import type { AlarmMember } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { AlarmType } from "../../codec/gen/services.ts";
 import { create } from "../../codec/messages.ts";
-import { type MemberId, noMember } from "../../lib/ids.ts";
+import { noMember } from "../../lib/ids.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../../lib/versions.ts";
 import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
@@ -16,6 +16,7 @@ export interface MemberStatusOptions
   readonly machine: StateMachine;
   readonly log: ReplicatedLog;
   readonly corruption: { readonly alarm: string | undefined };
+  readonly isServing: () => boolean;
 }
 
 export class MemberStatus {
@@ -82,19 +83,14 @@ export class MemberStatus {
   }
 
   report(): MemberReport {
-    const { machine, log, reportDetails } = this.#options;
+    const { machine, log, reportDetails, isServing } = this.#options;
     const isCorrupt = this.alarms().some(
       ({ memberID, alarm }) => memberID === machine.cluster.localId && alarm === AlarmType.CORRUPT,
     );
     const dataProblem = isCorrupt ? corruptDataProblem : "";
     const problem = this.isWalStalled ? "its writes are stalled" : (log.problem ?? dataProblem);
-    return { status: this.fields(), problem, ...reportDetails?.() };
+    return { status: this.fields(), problem, isServing: isServing(), ...reportDetails?.() };
   }
-}
-
-/** Whether the report of member `id` has a NOSPACE alarm for that member. */
-export function reportsNoSpace(id: MemberId, { status }: MemberReport): boolean {
-  return status?.errors?.includes(alarmText(id, AlarmType.NOSPACE)) === true;
 }
 
 const alarmNames: Record<number, string> = {

@@ -146,7 +146,12 @@ export interface RequestOrigin {
   readonly path: string;
   /** Path of the parent call, if this is an internal call made on its behalf. */
   readonly parentPath?: string | undefined;
-  readonly peer: { readonly address: string; readonly certificateCommonName?: string | undefined };
+  readonly peer: {
+    readonly address: string;
+    readonly certificateCommonName?: string | undefined;
+    /** Absent for an in-process caller. */
+    readonly account?: object | undefined;
+  };
   readonly metadata: { readonly isGrpc?: boolean; get(name: string): string | undefined };
 }
 

@@ -30,6 +30,8 @@ export interface Http1Host {
   readonly timers: CoarseTimers;
   readonly clock: YieldClock;
   readonly isStopping: boolean;
+  /** The sockets that close after their next response. */
+  readonly drained?: WeakSet<Socket>;
   /**
    * If set, `100 Continue` is sent only once the handler reads the body, and a response that precedes the end of the body closes the
    * connection.
@@ -339,7 +341,9 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   get closesAfterResponse(): boolean {
-    return this.#host.isStopping || (this.#host.readsOnDemand === true && !this.#exchange!.isRead);
+    const { isStopping, drained, readsOnDemand } = this.#host;
+    if (isStopping || drained?.has(this.socket)) return true;
+    return readsOnDemand === true && !this.#exchange!.isRead;
   }
 
   /**

@@ -16,6 +16,7 @@ export class Http1Server implements Http1Host {
   readonly timers: CoarseTimers;
   readonly clock: YieldClock;
   isStopping = false;
+  readonly drained = new WeakSet<Socket>();
   readonly #connections = new Set<Http1Connection>();
   /** Connections with an identity that wait for a request, with the time since when, oldest first. */
   readonly #idle = new Map<Http1Connection, number>();
@@ -56,6 +57,17 @@ export class Http1Server implements Http1Host {
   /** Adds `Connection: close` to all further responses. */
   stop(): void {
     this.isStopping = true;
+  }
+
+  /** Adds `Connection: close` to the next response on `socket`. */
+  drain(socket: Socket): void {
+    this.drained.add(socket);
+  }
+
+  /** Reverts `stop` and `closeIdle`. */
+  resume(): void {
+    this.isStopping = false;
+    this.#closesWhenIdle = false;
   }
 
   /** Closes idle connections now, and the others after their current response. */

@@ -63,6 +63,7 @@ export class Listener {
   readonly #server: Server;
   readonly #handshakes: Handshakes | undefined;
   readonly #gate: TlsGate | undefined;
+  readonly #unsubscribe: (() => void) | undefined;
   readonly #options: ListenerOptions;
   readonly #allowsPlain: boolean;
   #isServing: boolean;
@@ -89,7 +90,7 @@ export class Listener {
       if (tls === undefined) throw new Error("a secure address needs a certificate and a key");
       this.#gate = isGate(tls) ? tls : plainGate(tls, (cause, address) => sink.onTlsError(cause, address));
       this.#handshakes = this.#createHandshakes(this.#gate);
-      this.#gate.onChange((changed) => this.setSecureContext(changed));
+      this.#unsubscribe = this.#gate.onChange((changed) => this.setSecureContext(changed));
     }
 
     this.#server = createServer({ noDelay: true }, (socket) => this.#onConnection(socket));
@@ -98,7 +99,13 @@ export class Listener {
   /** Creates a listener. Rejects with the system error if the address cannot be bound. */
   static async open(options: ListenerOptions): Promise<Listener> {
     const listener = new Listener(options);
-    await bind(listener.#server, options.addresses[0]!.target, options.reusePort ?? false);
+    try {
+      await bind(listener.#server, options.addresses[0]!.target, options.reusePort ?? false);
+    } catch (cause) {
+      listener.#unsubscribe?.();
+      throw cause;
+    }
+
     // Later errors come from `accept` (too many open files). Ignore them, because the next connection may
     // succeed.
     listener.#server.on("error", () => {});
@@ -156,6 +163,7 @@ export class Listener {
   /** Stops accepting connections, and closes those whose protocol is still unknown. */
   close(): void {
     this.#server.close();
+    this.#unsubscribe?.();
     this.undecided.closeAll();
   }
 

@@ -8,8 +8,8 @@ export interface TlsGate {
   readonly usesCommonName: boolean;
   /** Whether `admit`, instead of the runtime, decides which certificates are valid. */
   readonly verifiesCertificates: boolean;
-  /** Registers a callback that receives the new options whenever they change. */
-  onChange(listener: (options: TlsOptions) => void): void;
+  /** Registers a callback that receives the new options whenever they change. Returns a function that removes it. */
+  onChange(listener: (options: TlsOptions) => void): () => void;
   /** Called and awaited before each handshake. Never rejects. */
   refresh(): Promise<void>;
   /**
@@ -36,7 +36,7 @@ export function plainGate(
     serverOptions,
     usesCommonName: true,
     verifiesCertificates: false,
-    onChange() {},
+    onChange: () => () => {},
     refresh: () => Promise.resolve(),
     admit: () => undefined,
     rejected: (cause, _socket, remoteAddress) =>

@@ -93,8 +93,9 @@ export class TlsIdentity implements TlsGate {
     return requiresClientCertificates(this.settings);
   }
 
-  onChange(listener: (options: TlsOptions) => void): void {
+  onChange(listener: (options: TlsOptions) => void): () => void {
     this.#onChange.add(listener);
+    return () => this.#onChange.delete(listener);
   }
 
   /**

@@ -3,7 +3,6 @@
 import { fromBinary } from "../../../codec/messages.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
-import { txn } from "../../../state/requests/kv/txn.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { isSerializable } from "../kv/txn.ts";
 
@@ -19,13 +18,6 @@ const clusterServices = [
 
 /** The other methods of this service concern the member that is called. */
 const clusterMaintenance = ["/etcdserverpb.Maintenance/Alarm", "/etcdserverpb.Maintenance/Downgrade"];
-
-/** The methods with a single request that wait for events. They would wait forever on a member that receives none. */
-export const waitingMethods = [
-  "/v3lockpb.Lock/Lock",
-  "/v3electionpb.Election/Campaign",
-  "/v3electionpb.Election/Observe",
-];
 
 /** Whether any member could serve the method at `path` in place of another. */
 export function isClusterMethod(path: string): boolean {
@@ -49,12 +41,6 @@ export function isLocalRequest(path: string, message: Uint8Array, maxTxnOps: num
   } catch {
     return true;
   }
-}
-
-/** Whether a request that is not local adds data to the store. */
-export function addsData(path: string, message: Uint8Array, maxTxnOps: number): boolean {
-  if (path === "/etcdserverpb.KV/Txn") return txn.addedBytes(decodeTxnRequest(message, maxTxnOps)) > 0;
-  return path === "/etcdserverpb.KV/Put" || path === "/etcdserverpb.Lease/LeaseGrant";
 }
 
 /** @see clientv3.WithRequireLeader */

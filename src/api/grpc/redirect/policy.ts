@@ -1,4 +1,4 @@
-/** What a member that cannot serve does with each call. DESIGN.md has the rules as a table, with their reasons. */
+/** What a member that is open, but cannot serve, does with each call. DESIGN.md has the reasons. */
 
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
@@ -6,60 +6,55 @@ import { noBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import {
   electionTimeoutMs,
+  lastingMs,
   type ReplicatedLog,
   requestTimeoutMs,
   type Timing,
 } from "../../../replication/log.ts";
 import type { TokenProvider } from "../../../server/auth/token-provider.ts";
-import { type Availability, usesGrpc } from "../../../server/availability.ts";
+import { type Availability, redirectError } from "../../../server/availability.ts";
 import type { Authenticator } from "../../../transport/admission/account.ts";
 import type { Credentials } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { tokenOf } from "../caller.ts";
-import { addsData, isClusterMethod, isLocalRequest, requiresLeader, waitingMethods } from "./needs.ts";
+import { isClusterMethod, isLocalRequest, requiresLeader } from "./needs.ts";
 import { Retries } from "./retries.ts";
 
 export interface RedirectingServer {
-  readonly availability: Pick<Availability, "impairment" | "ageMs" | "graceMs" | "areAllDisksFull" | "watch">;
+  readonly availability: Pick<Availability, "absence" | "impairment" | "ageMs" | "watch">;
   readonly auth: { readonly tokens: Pick<TokenProvider, "isAhead"> };
   readonly hasLeader: boolean;
   readonly log: Pick<ReplicatedLog, "outage" | "leaderAgeMs" | "isStuck">;
-  readonly corruption: { readonly applyError: EtcdError | undefined };
   readonly settings: Timing & { readonly maxTxnOps: number };
   readonly clock: Clock;
 }
 
-/** A call is held for `holdMs`, and fails with `error` unless the member has recovered by then. */
+/** A call is held for `holdMs`, and fails with `error` unless the member's state has changed by then. */
 export interface Rejection {
   readonly error: EtcdError;
   readonly holdMs: number;
 }
 
-/** As in etcd, a stream outlasts this many election timeouts without a leader. */
-const streamGraceTimeouts = 3;
 /** A keep-alive stream moves after this many heartbeat intervals, because its leases are running out. */
 const keepAliveGraceTicks = 3;
-/** A retry is held for this part of the time that its client has already spent, so that 100 attempts last a minute. */
-const retryHoldFraction = 0.1;
-const retryHoldMsMax = 1000;
-/** A hold takes at most this part of a call's remaining time. */
+/** A retry is held for this multiple of the time that its client has already spent. */
+const retryHoldFactor = 4;
+const requestHoldMsMax = 1000;
+/** Shorter for a call that may yet get a local response, so that it has tried all members by then. */
+const localHoldMsMax = 250;
+/** While its client may have another member, a hold takes at most this part of a call's remaining time. */
 const deadlineFraction = 0.25;
 
 const watchPath = "/etcdserverpb.Watch/Watch";
 const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
 
 /** Only clientv3 and etclite's client send this header. Both retry calls and resume streams after `noConnection`. */
-const followsRedirects = (call: Credentials): boolean =>
-  usesGrpc(call) && call.metadata.get("client-api-version") !== undefined;
+const followsRedirects = ({ metadata }: Credentials): boolean =>
+  metadata.isGrpc === true && metadata.get("client-api-version") !== undefined;
 
 /** npm's etcd3, which uses grpc-js, reopens its streams after any error. */
 const resumesStreams = (call: GrpcCall): boolean =>
   followsRedirects(call) || call.metadata.get("user-agent")?.includes("grpc-node-js/") === true;
-
-/** A full disk concerns only the writes that add data, which `Availability.diskFullError` redirects. */
-function isRedirecting({ availability: { impairment } }: RedirectingServer): boolean {
-  return impairment !== undefined && impairment !== "diskFull";
-}
 
 /** Whether this member must catch up before it can identify the caller. */
 function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): boolean {
@@ -71,7 +66,8 @@ function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): 
 export function withRedirects(server: RedirectingServer, authenticator: Authenticator): Authenticator {
   return {
     check(call) {
-      const mayRedirect = isRedirecting(server) && followsRedirects(call) && isClusterMethod(call.path);
+      const isImpaired = server.availability.impairment !== undefined;
+      const mayRedirect = isImpaired && followsRedirects(call) && isClusterMethod(call.path);
       if (mayRedirect && hasNewerToken(server, call)) return errors.noConnection();
       return authenticator.check(call);
     },
@@ -87,55 +83,52 @@ export class RedirectPolicy {
     this.#server = server;
     this.#retries = new Retries(server.clock);
     server.availability.watch(() => {
-      if (!this.isRedirecting) this.#retries.clear();
+      if (server.availability.impairment === undefined) this.#retries.clear();
     });
-  }
-
-  get isRedirecting(): boolean {
-    return isRedirecting(this.#server);
   }
 
   /** Decides on a call with a single request that no handler has seen. Undefined means that it is served. */
   forRequest(call: GrpcCall, message: Uint8Array): Rejection | undefined {
+    const server = this.#server;
     // What an etcd member would do.
     const asEtcd = this.#lacksLeaderFor(call) ? { error: errors.noLeader(), holdMs: 0 } : undefined;
     if (!this.#mayRedirect(call)) return asEtcd;
 
-    const mayBeLocal = asEtcd === undefined && !hasNewerToken(this.#server, call);
-    if (mayBeLocal && this.#needsNoPeer(call, message)) return undefined;
+    const mayBeLocal = asEtcd === undefined && !hasNewerToken(server, call);
+    if (mayBeLocal && isLocalRequest(call.path, message, server.settings.maxTxnOps)) return undefined;
 
     // etcd responds to these without waiting for a quorum, so that is the least that a caller must get.
-    const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isDown);
+    const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isStarting);
+    if (!followsRedirects(call)) return hasLocalResponse ? asEtcd : this.#redirect(call, this.#graceMs(call));
 
-    if (followsRedirects(call)) {
-      const retriedMs = this.#retries.record(call, message);
-      if (hasLocalResponse && this.#hasNoOtherMember(call, retriedMs)) return asEtcd;
-      return this.#redirect(call, this.#holdMsOf(call, retriedMs));
-    }
-
-    if (hasLocalResponse) return asEtcd;
-
-    const waitMs = this.#untilLastingMs;
-    const mayStillServe = waitMs > 0 && !this.#isDown;
-    return mayStillServe ? undefined : this.#redirect(call, waitMs);
+    const retriedMs = this.#retries.record(call, message);
+    const isStranded = this.#hasNoOtherMember(call, retriedMs);
+    if (isStranded && hasLocalResponse && !this.#isStarting) return asEtcd;
+    return this.#redirect(
+      call,
+      isStranded ? requestHoldMsMax : this.#holdMs(call, retriedMs, hasLocalResponse),
+    );
   }
 
-  /** For how long to hold a request whose client follows redirects, and has been retrying for `retriedMs`. */
-  #holdMsOf({ timeoutMs = Number.POSITIVE_INFINITY }: GrpcCall, retriedMs: number): number {
-    const backoffMs = Math.min(retryHoldFraction * retriedMs, retryHoldMsMax);
-    const holdMs = Math.max(this.#server.availability.graceMs, backoffMs);
-    return Math.min(holdMs, deadlineFraction * timeoutMs);
+  /** For how long to hold a request whose client may have another member, and has been retrying for `retriedMs`. */
+  #holdMs(call: GrpcCall, retriedMs: number, hasLocalResponse: boolean): number {
+    const backoffMs = Math.min(
+      retryHoldFactor * retriedMs,
+      hasLocalResponse ? localHoldMsMax : requestHoldMsMax,
+    );
+    const holdMs = Math.max(this.#graceMs(call), backoffMs);
+    return Math.min(holdMs, deadlineFraction * (call.timeoutMs ?? Infinity));
   }
 
   /** Decides on a new stream of requests. Undefined means that it is served. */
   forNewStream(call: GrpcCall): Rejection | undefined {
     const { log, settings } = this.#server;
-    if (this.#mayRedirect(call) && this.#movesStream(call)) {
+    if (this.#movesStream(call)) {
       const retriedMs = this.#retries.record(call, noBytes);
-      const isStranded = resumesStreams(call) && this.#hasNoOtherMember(call, retriedMs);
+      const isStranded = resumesStreams(call) && !this.#isStarting && this.#hasNoOtherMember(call, retriedMs);
 
       // clientv3's KeepAliveOnce retries without any backoff.
-      const holdMs = Math.min(retryHoldFraction * retriedMs, settings.tickMs);
+      const holdMs = Math.min(retryHoldFactor * retriedMs, localHoldMsMax);
       if (!isStranded) return this.#redirect(call, holdMs);
     }
 
@@ -147,69 +140,56 @@ export class RedirectPolicy {
     return error && { error, holdMs: 0 };
   }
 
-  /** Returns the error that ends a stream, or a call that waits for events, which has been open for `openMs`. */
-  forOpenCall(call: GrpcCall, openMs: number): EtcdError | undefined {
+  /** Returns the error that ends a stream which has been open for `openMs`. */
+  forOpenStream(call: GrpcCall, openMs: number): EtcdError | undefined {
     const { availability, log, settings } = this.#server;
-    if (waitingMethods.includes(call.path)) {
-      // The call may have enqueued a waiter, so the error must not invite a retry.
-      const mustEnd = this.#mayRedirect(call) && availability.impairment === "stuck";
-      return mustEnd ? this.#realError : undefined;
-    }
-
-    const graceMs = streamGraceTimeouts * electionTimeoutMs(settings);
-    const mayMove = this.#mayRedirect(call) && this.#movesStream(call);
-    if (!mayMove) return log.leaderAgeMs >= graceMs ? this.#leaderError(call) : undefined;
+    const graceMs = lastingMs(settings);
+    if (!this.#movesStream(call)) return log.leaderAgeMs >= graceMs ? this.#leaderError(call) : undefined;
 
     // A stream that was admitted during the impairment had found no other member, and searches for one less often.
     const { ageMs } = availability;
     const isUrgent = call.path !== watchPath && openMs >= ageMs;
     const stayMs = isUrgent ? keepAliveGraceTicks * settings.tickMs : graceMs;
-    const isDue = this.#isDown || Math.min(openMs, ageMs) >= stayMs;
-    return isDue ? this.#redirect(call, 0).error : undefined;
-  }
-
-  #needsNoPeer({ path }: GrpcCall, message: Uint8Array): boolean {
-    const { availability, settings } = this.#server;
-    if (isLocalRequest(path, message, settings.maxTxnOps)) return true;
-    return availability.areAllDisksFull && addsData(path, message, settings.maxTxnOps);
+    return Math.min(openMs, ageMs) >= stayMs ? this.#redirect(call, 0).error : undefined;
   }
 
   /** An in-process caller has no other member, and an internal call belongs to one that may have had an effect. */
   #mayRedirect(call: GrpcCall): boolean {
     const isRemote = call.peer.account !== undefined && call.parentPath === undefined;
-    return this.isRedirecting && isRemote && isClusterMethod(call.path);
+    return this.#server.availability.impairment !== undefined && isRemote && isClusterMethod(call.path);
   }
 
   /** A client that may not resume a stream loses it only where it would with etcd, or if it has requested that. */
   #movesStream(call: GrpcCall): boolean {
+    if (!this.#mayRedirect(call)) return false;
     if (resumesStreams(call)) return true;
-    if (this.#isDown) return this.#untilLastingMs === 0;
+    if (this.#isStarting) return this.#graceMs(call) === 0;
     return this.#server.hasLeader && call.path === watchPath && requiresLeader(call);
   }
 
-  /** Whether an etcd member in this state would have exited, or would not serve yet. */
-  get #isDown(): boolean {
-    const { impairment } = this.#server.availability;
-    return impairment === "starting" || impairment === "stuck";
+  /** An etcd member would not serve yet, so it has no response to imitate. */
+  get #isStarting(): boolean {
+    return this.#server.availability.impairment === "starting";
   }
 
-  /** For how much longer a client that may not retry does better to wait than to fail. */
-  get #untilLastingMs(): number {
+  /** For how much longer a call does better to wait than to fail. A client that may not retry waits longer. */
+  #graceMs(call: GrpcCall): number {
     const { availability, settings } = this.#server;
-    if (availability.impairment === "stuck") return 0;
+    if (availability.absence !== undefined) return 0;
 
-    const startMs = streamGraceTimeouts * electionTimeoutMs(settings);
-    const limitMs = availability.impairment === "starting" ? startMs : requestTimeoutMs(settings);
+    const withoutRetryMs = this.#isStarting ? lastingMs(settings) : requestTimeoutMs(settings);
+    const limitMs = followsRedirects(call) ? electionTimeoutMs(settings) : withoutRetryMs;
     return Math.max(0, limitMs - availability.ageMs);
   }
 
-  /** Whether a client has returned for so long that it gets the response of an etcd member, if there would be one. */
   #hasNoOtherMember({ timeoutMs }: GrpcCall, retriedMs: number): boolean {
-    if (this.#isDown) return false;
-
     // `timeoutMs` is the time that the call has left.
     const isHalfOver = timeoutMs !== undefined && retriedMs >= timeoutMs;
-    return isHalfOver || retriedMs >= electionTimeoutMs(this.#server.settings);
+    return isHalfOver || retriedMs >= requestHoldMsMax;
+  }
+
+  #redirect(call: GrpcCall, holdMs: number): Rejection {
+    return { error: redirectError(call, this.#server.hasLeader), holdMs };
   }
 
   #lacksLeaderFor(call: GrpcCall): boolean {
@@ -223,16 +203,5 @@ export class RedirectPolicy {
 
     const missesEvents = call.path === watchPath && this.#server.log.isStuck === true;
     return missesEvents && requiresLeader(call) ? errors.unhealthy() : undefined;
-  }
-
-  #redirect(call: GrpcCall, holdMs: number): Rejection {
-    return { error: usesGrpc(call) ? errors.noConnection() : this.#realError, holdMs };
-  }
-
-  get #realError(): EtcdError {
-    const { hasLeader, corruption } = this.#server;
-    const { applyError } = corruption;
-    if (applyError !== undefined) return applyError;
-    return hasLeader ? errors.unhealthy() : errors.noLeader();
   }
 }

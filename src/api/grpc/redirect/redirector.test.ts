@@ -38,7 +38,12 @@ function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, 
     timeoutMs,
     parentPath,
     metadata: Object.assign(fields, { isGrpc: client === undefined || client === "other gRPC" }),
-    peer: { address: "10.0.0.1:1", account: client === "in-process" ? undefined : {} },
+    peer: {
+      address: "10.0.0.1:1",
+      account: client === "in-process" ? undefined : {},
+      drain: (): number => call.drains++,
+    },
+    drains: 0,
     isOver: false,
     outcome: [] as string[],
     onCancel: (listener: () => void) => listeners.push(listener),
@@ -53,7 +58,7 @@ function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, 
   return call as typeof call & Omit<GrpcCall, "isOver">;
 }
 
-async function setUp(state: "starting" | "healthy" | "leaderless" | "stuck" | "behind") {
+async function setUp(state: "starting" | "healthy" | "leaderless" | "absent" | "behind") {
   const member = new FakeMember();
   const { clock } = member;
   const redirector = new Redirector(member);
@@ -62,8 +67,9 @@ async function setUp(state: "starting" | "healthy" | "leaderless" | "stuck" | "b
     await clock.advance(8_000);
   }
   if (state === "leaderless") member.loseLeader();
-  if (state === "stuck") member.change({ isStuck: true });
+  if (state === "absent") member.setFault("stuck");
   if (state === "behind") member.change({ lagMs: 7_001 });
+  if (state === "absent") await clock.advance(200);
 
   const request = (path: string, caller: Caller = {}) => {
     const call = fakeCall(path, caller);
@@ -98,7 +104,7 @@ describe("requests to a member that cannot serve", () => {
   });
 
   it("are not local if their token is newer than the member's data", async () => {
-    const { request } = await setUp("stuck");
+    const { request } = await setUp("absent");
     const message = encode("RangeRequest", { key: Uint8Array.of(1), serializable: true });
     const read = (token: string) => request("/etcdserverpb.KV/Range", { message, token }).outcome;
 
@@ -107,7 +113,7 @@ describe("requests to a member that cannot serve", () => {
   });
 
   it("do not wait for such a token in the transport", async () => {
-    const { member } = await setUp("stuck");
+    const { member } = await setUp("behind");
     const authenticator = withRedirects(member, { check: () => undefined, onDenied() {} });
     const check = async (token: string) => (await authenticator.check(fakeCall(put, { token })))?.reason;
 
@@ -118,7 +124,7 @@ describe("requests to a member that cannot serve", () => {
     assert.equal(await check("newer"), undefined);
   });
 
-  for (const state of ["starting", "leaderless", "stuck", "behind"] as const) {
+  for (const state of ["starting", "leaderless", "absent", "behind"] as const) {
     it(`are redirected without a delay if it is ${state}, unless they are local`, async () => {
       const { member, clock, request } = await setUp(state);
       await clock.advance(1_000);
@@ -203,16 +209,43 @@ describe("requests to a member that cannot serve", () => {
 
   it("of other clients wait for the request timeout, and get the real error over HTTP", async () => {
     const { clock, request } = await setUp("leaderless");
+    const calls = [request(put, { client: "other gRPC" }), request(put, { client: "HTTP" })];
+    const outcomes = () => calls.flatMap(({ outcome }) => outcome);
     await clock.advance(6_900);
-    assert.deepEqual(request(put, { client: "other gRPC" }).outcome, ["served"]);
+    assert.deepEqual(outcomes(), []);
 
     await clock.advance(100);
-    assert.deepEqual(request(put, { client: "other gRPC" }).outcome, ["noConnection"]);
-    assert.deepEqual(request(put, { client: "HTTP" }).outcome, ["noLeader"]);
+    assert.deepEqual(outcomes(), ["noConnection", "noLeader"]);
+  });
+
+  it("end their connection, but not during an election", async () => {
+    const { clock, request } = await setUp("leaderless");
+    await clock.advance(1_500);
+    const early = request(put, { timeoutMs: 5_000 });
+    await clock.advance(500);
+    const late = request(put, { timeoutMs: 5_000 });
+
+    assert.deepEqual([early.outcome, early.drains], [["noConnection"], 0]);
+    assert.deepEqual([late.outcome, late.drains], [["noConnection"], 1]);
+  });
+
+  it("cause few attempts if they find no other member", async () => {
+    const { clock, request, retry } = await setUp("leaderless");
+    await clock.advance(5_000);
+    const deadlineMs = clock.monotonicMs() + 5_000;
+    let attempts = 0;
+    await retry(() => {
+      const timeoutMs = deadlineMs - clock.monotonicMs();
+      if (timeoutMs <= 0) return { outcome: ["deadlineExceeded"] };
+
+      attempts++;
+      return request(put, { timeoutMs });
+    });
+    assert.ok(attempts <= 8, `${attempts} attempts`);
   });
 
   it("are served if they are internal or in-process", async () => {
-    const { request } = await setUp("stuck");
+    const { request } = await setUp("absent");
     assert.deepEqual(request(put, { parentPath: "/v3lockpb.Lock/Lock" }).outcome, ["served"]);
     assert.deepEqual(request(put, { client: "in-process" }).outcome, ["served"]);
   });
@@ -225,31 +258,22 @@ describe("requests to a member that cannot serve", () => {
     });
   }
 
-  it("are redirected by a stuck member if all disks are full, unless they add data", async () => {
-    const { member, clock, request } = await setUp("stuck");
-    member.diskSpace.isFull = true;
-    member.peerSpace.mayHaveSpace = false;
-    await clock.advance(100);
-    assert.deepEqual(request("/etcdserverpb.KV/DeleteRange").outcome, ["noConnection"]);
+  for (const [isPeerServing, outcome] of [
+    [true, "unhealthy"],
+    [false, "served"],
+  ] as const) {
+    it(`wait for the peers' reports on a full disk, and are then ${outcome}`, async () => {
+      const { member, clock, request } = await setUp("healthy");
+      member.isPeerServing = isPeerServing;
+      member.setFault("disk-full");
+      const call = request(put, { client: "HTTP" });
+      assert.deepEqual(call.outcome, []);
 
-    const write = request(put);
-    assert.deepEqual(
-      [write.outcome, member.availability.diskFullError(write).reason],
-      [["served"], "noSpace"],
-    );
-  });
-
-  it("keep the real error of a full disk over HTTP, and if all disks are full", async () => {
-    const { member, request } = await setUp("healthy");
-    const reasonFor = (caller: Caller) => member.availability.diskFullError(fakeCall(put, caller)).reason;
-    member.diskSpace.isFull = true;
-    assert.deepEqual([reasonFor({}), reasonFor({ client: "HTTP" })], ["noConnection", "noSpace"]);
-    assert.deepEqual(request("/etcdserverpb.KV/DeleteRange").outcome, ["served"]);
-
-    member.peerSpace.mayHaveSpace = false;
-    assert.equal(reasonFor({}), "noSpace");
-    assert.equal(member.availability.problem, undefined);
-  });
+      await clock.advance(1_200);
+      clock.runIteration();
+      assert.deepEqual(call.outcome, [outcome]);
+    });
+  }
 });
 
 describe("streams on a member that cannot serve", () => {
@@ -287,12 +311,17 @@ describe("streams on a member that cannot serve", () => {
     assert.deepEqual(call.outcome, ["served", "noLeader"]);
   });
 
-  it("of every client end where etcd would have exited, a waiting lock without an invitation to retry", async () => {
+  it("that require a leader end on a member that is stuck, and whose peers do not serve", async () => {
     const { member, clock, open } = await setUp("healthy");
-    const [events, lock] = [open(watch, { client: "other gRPC" }), open("/v3lockpb.Lock/Lock")];
-    member.change({ isStuck: true });
-    await clock.advance(200);
-    assert.deepEqual([events.outcome[1], lock.outcome[1]], ["noConnection", "unhealthy"]);
+    const [plain, led] = [
+      open(watch, { client: "HTTP" }),
+      open(watch, { client: "HTTP", requiresLeader: true }),
+    ];
+    member.isPeerServing = false;
+    member.log.isStuck = true;
+    member.setFault("stuck");
+    await clock.advance(5_000);
+    assert.deepEqual([plain.outcome, led.outcome], [["served"], ["served", "unhealthy"]]);
   });
 
   it("do not get `no leader` during a leader change or a start", async () => {

@@ -1,13 +1,17 @@
 /** Carries out `RedirectPolicy`: holds and rejects new calls, and ends open ones. */
 
+import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { YieldingQueue } from "../../../lib/yielding-queue.ts";
+import { electionTimeoutMs } from "../../../replication/log.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { statusOf } from "../handler.ts";
 import { type RedirectingServer, RedirectPolicy, type Rejection } from "./policy.ts";
 
-/** While the member is healthy, the open calls are checked only at this interval, to forget those that have completed. */
+/** While the member is healthy, the open streams are checked only at this interval, to forget those that have completed. */
 const healthySweepMs = 10_000;
+/** No connection ends before an impairment has lasted this many election timeouts, or before it is that old itself. */
+const drainTimeouts = 2;
 
 export class Redirector {
   readonly #server: RedirectingServer;
@@ -15,7 +19,7 @@ export class Redirector {
   /** Held calls, which count against the request budget, and the functions that continue them. */
   readonly #held = new Map<GrpcCall, { readonly timer: Timer; readonly resume: () => void }>();
   readonly #releases: YieldingQueue<GrpcCall>;
-  /** Long-lived calls, and the times at which they were opened. */
+  /** Streams, and the times at which they were opened. */
   readonly #open = new Map<GrpcCall, number>();
   readonly #sweep: YieldingQueue<GrpcCall>;
   #isPolling = false;
@@ -30,12 +34,13 @@ export class Redirector {
     this.#sweep = new YieldingQueue(clock, (call) => this.#check(call));
 
     availability.watch(() => {
-      if (this.#policy.isRedirecting || this.#held.size === 0) return;
+      const isSettled = availability.impairment === undefined || availability.absence !== undefined;
+      if (!isSettled || this.#held.size === 0) return;
       clock.nextIteration(() => this.#releases.add([...this.#held.keys()]));
     });
   }
 
-  /** The number of long-lived calls that are being monitored. */
+  /** The number of streams that are being monitored. */
   get monitored(): number {
     return this.#open.size;
   }
@@ -52,11 +57,11 @@ export class Redirector {
     const rejection = this.#policy.forNewStream(call);
     if (rejection === undefined) return true;
 
-    this.#reject(call, rejection, () => call.fail(rejection.error));
+    this.#reject(call, rejection, () => this.#fail(call, rejection.error));
     return false;
   }
 
-  /** Ends a long-lived call when this member can no longer serve it. */
+  /** Ends a stream when this member can no longer serve it. */
   monitor(call: GrpcCall): void {
     this.#open.set(call, this.#server.clock.monotonicMs());
     this.#openedSinceSweep++;
@@ -66,15 +71,24 @@ export class Redirector {
 
   #reject(call: GrpcCall, { error, holdMs }: Rejection, resume: () => void): void {
     if (holdMs < 1) {
-      call.fail(error);
+      this.#fail(call, error);
       return;
     }
 
     const timer = this.#server.clock.after(holdMs, () => {
-      if (this.#take(call) !== undefined) call.fail(error);
+      if (this.#take(call) !== undefined) this.#fail(call, error);
     });
     this.#held.set(call, { timer, resume });
     call.onCancel(() => this.#take(call));
+  }
+
+  /** Also ends the connection, so that a load balancer can choose again. */
+  #fail(call: GrpcCall, error: EtcdError): void {
+    const { availability, settings } = this.#server;
+    const drainMs = drainTimeouts * electionTimeoutMs(settings);
+    if (availability.impairment !== undefined && availability.ageMs >= drainMs) call.peer.drain?.(drainMs);
+
+    call.fail(error);
   }
 
   /** Ends a hold. Only the first caller gets a result, so a call that is served cannot also be redirected. */
@@ -106,8 +120,8 @@ export class Redirector {
   }
 
   #poll(nowMs: number): void {
-    const { hasLeader, log } = this.#server;
-    const isHealthy = hasLeader && log.isStuck !== true && !this.#policy.isRedirecting;
+    const { hasLeader, log, availability } = this.#server;
+    const isHealthy = hasLeader && log.isStuck !== true && availability.impairment === undefined;
     const hasChurn = 2 * this.#openedSinceSweep > this.#open.size;
     const isDue = !isHealthy || hasChurn || nowMs - this.#sweptMs >= healthySweepMs;
     if (!isDue || !this.#sweep.isEmpty) return;
@@ -124,7 +138,7 @@ export class Redirector {
       return;
     }
 
-    const error = this.#policy.forOpenCall(call, this.#server.clock.monotonicMs() - openedMs);
-    if (error !== undefined) call.fail(error);
+    const error = this.#policy.forOpenStream(call, this.#server.clock.monotonicMs() - openedMs);
+    if (error !== undefined) this.#fail(call, error);
   }
 }

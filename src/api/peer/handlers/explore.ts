@@ -1,5 +1,7 @@
 /** The peer handlers behind the Explore service, an etclite extension. */
+import { unescape as decodeLeniently } from "node:querystring";
 import { fromBinary, toBinary } from "../../../codec/messages.ts";
+import { isAbsenceReason } from "../../../server/members/absence.ts";
 import type { Exchange } from "../exchange.ts";
 import type { LocalMember } from "../local-member.ts";
 
@@ -9,8 +11,16 @@ import type { LocalMember } from "../local-member.ts";
  */
 export const reportPath = "/etclite/report";
 
-export function handleReport(exchange: Exchange, member: Pick<LocalMember, "status">): void {
+/** Set by a member that has closed its client ports: the reason, a space, and the member in percent-encoding. */
+export const absenceHeader = "X-Etclite-Absent";
+
+export function handleReport(exchange: Exchange, member: Pick<LocalMember, "status" | "absentPeers">): void {
   if (!exchange.allows("GET")) return;
+
+  const [reason = "", sender = ""] = exchange.header(absenceHeader.toLowerCase()).split(" ");
+  if (isAbsenceReason(reason) && sender !== "")
+    member.absentPeers?.add({ member: decodeLeniently(sender), reason });
+
   const body = toBinary("MemberState", member.status.report());
   exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
 }

@@ -4,8 +4,9 @@ import { fromBinary } from "../../../codec/messages.ts";
 import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import { noMember } from "../../../lib/ids.ts";
 import type { MemberReport } from "../../../server/members/member-report.ts";
+import type { ReportQuery } from "../../../server/peers.ts";
 import type { Member } from "../../../state/membership/member.ts";
-import { reportPath } from "../handlers/explore.ts";
+import { absenceHeader, reportPath } from "../handlers/explore.ts";
 import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 import { fetchVersions } from "./versions.ts";
@@ -22,9 +23,12 @@ const timeoutMs = 2_000;
 export async function fetchReport(
   member: Member,
   options: RequestOptions,
-  reconnects = false,
+  { reconnects = false, absence }: ReportQuery = {},
 ): Promise<MemberReport> {
-  const request = { method: "GET", path: reportPath, headers: {} };
+  const headers = absence
+    ? { [absenceHeader]: `${absence.reason} ${encodeURIComponent(absence.member)}` }
+    : {};
+  const request = { method: "GET", path: reportPath, headers };
   // The handshakes take two more round trips.
   const wait = { reconnects, timeoutMs: (reconnects ? 3 : 1) * timeoutMs, maxBodyBytes: responseBytesMax };
 
@@ -36,10 +40,10 @@ export async function fetchReport(
     }
 
     const state = fromBinary("MemberState", bodyOf(response));
-    const { status, problem, problems, metrics, etcliteVersion, secret, ignoredSettings } = state;
+    const { status, problem, problems, metrics, etcliteVersion, secret, ignoredSettings, isServing } = state;
     const isExpectedMember = member.id === noMember || status?.header?.memberId === member.id;
     if (status === undefined || !isExpectedMember) throw new Error(`a different member responded at ${url}`);
 
-    return { status, problem, problems, metrics, etcliteVersion, secret, ignoredSettings };
+    return { status, problem, problems, metrics, etcliteVersion, secret, ignoredSettings, isServing };
   });
 }

@@ -217,13 +217,17 @@ function roleOf({ member }: MemberState, leader: bigint): MemberSummary["role"] 
   return member!.isLearner ? "learner" : "follower";
 }
 
-/** A member that is down is one problem, not another for its endpoint. */
+/** A member that is down or has closed its client ports has no further problem for its endpoint. */
 function countProblems(members: Summary["members"], failedEndpoints: Summary["failedEndpoints"]): number {
-  const down = members.filter(({ role, problems }) => role === "no response" && problems.length > 0);
+  const down = members.filter(isUnreachable);
   const downUrls = down.flatMap(({ clientURLs }) => clientURLs);
   const unexplained = failedEndpoints.filter(({ endpoint }) => !downUrls.includes(endpoint));
 
   return unexplained.length + members.flatMap(({ problems }) => problems).length;
+}
+
+function isUnreachable({ role, problems }: MemberSummary): boolean {
+  return problems.some(({ kind }) => role === "no response" || kind === "absent");
 }
 
 function settingNotices({ member, ignored_settings }: MemberState): string[] {
@@ -244,7 +248,8 @@ function describe({ ok, verdict, members, failedEndpoints, notices }: Summary, w
   const paragraphs = problemParagraphs(members);
   paragraphs.push(failedEndpoints.map(({ endpoint, error }) => `${endpoint}: ${error}`));
 
-  const allRespond = members.length > 0 && members.every(({ role }) => role !== "no response");
+  const mayBeDown = (member: MemberSummary) => member.role === "no response" || isUnreachable(member);
+  const allRespond = members.length > 0 && !members.some(mayBeDown);
   if (allRespond && failedEndpoints.length > 0) {
     paragraphs.push([
       "If a member has moved or left, update --endpoints or the context in ~/.config/etclite/ctl.yaml.",

@@ -4,6 +4,7 @@ import { type MemberId, noMember } from "../../../../lib/ids.ts";
 import { FakeClock } from "../../../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../../../lib/testing/silent-logger.ts";
 import { Availability } from "../../../../server/availability.ts";
+import { ServingPeers } from "../../../../server/members/absence.ts";
 import type { GuardedServer } from "../../guard-routes.ts";
 
 export class FakeMember implements GuardedServer {
@@ -12,10 +13,12 @@ export class FakeMember implements GuardedServer {
   readonly logger = silentLogger;
   readonly settings = { tickMs: 100, electionTicks: 10, maxTxnOps: 128 };
   readonly auth = { unavailableError: undefined, tokens: { isAhead: (token: string) => token === "newer" } };
-  readonly corruption = { applyError: undefined };
-  readonly diskSpace = { isFull: false };
-  readonly peerSpace = { mayHaveSpace: true };
-  readonly cannotApply = () => false;
+  fault: () => "disk-full" | "stuck" | undefined = () => undefined;
+  /** Whether the one peer reports that it serves. Undefined if it does not respond. */
+  isPeerServing: boolean | undefined = true;
+  queries = 0;
+  /** The targets of its attempts to transfer the leadership. */
+  readonly transfers: (MemberId | undefined)[] = [];
   readonly log = {
     leader: noMember,
     leaderAgeMs: 0,
@@ -23,8 +26,13 @@ export class FakeMember implements GuardedServer {
     isLeader: false,
     isStuck: false,
     isDispensable: true,
+    transferLeadership: async (target?: MemberId) => void this.transfers.push(target),
   };
-  readonly availability = new Availability(this);
+  readonly availability = new Availability({
+    ...this,
+    fault: () => this.fault(),
+    queryPeers: () => this.#queryPeers(),
+  });
   isLearner = false;
 
   /** The member has just started, and has no leader. */
@@ -49,8 +57,29 @@ export class FakeMember implements GuardedServer {
     this.availability.update();
   }
 
-  #tick(): void {
+  setFault(fault: ReturnType<FakeMember["fault"]>): void {
+    this.fault = () => fault;
     this.availability.update();
+  }
+
+  #queryPeers(): ServingPeers {
+    const peer = {
+      id: 2n as MemberId,
+      name: "m2",
+      peerUrls: ["http://m2"],
+      clientUrls: [],
+      isLearner: false,
+    };
+    const report = async () => {
+      this.queries++;
+      if (this.isPeerServing === undefined) throw new Error("connection refused");
+      return { status: { header: { memberId: peer.id } }, problem: "", isServing: this.isPeerServing };
+    };
+    return new ServingPeers({ ...this, peers: () => [peer], report });
+  }
+
+  #tick(): void {
+    this.availability.tick(this.clock.monotonicMs());
     this.clock.after(this.settings.tickMs, () => {
       this.log.leaderAgeMs += this.settings.tickMs;
       this.#tick();

@@ -1,0 +1,108 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { MemberId } from "../../../lib/ids.ts";
+import { FakeMember } from "./testing/fake-member.ts";
+
+/** `changes` lists each closing, by its reason, and each reopening. */
+function observe(member: FakeMember) {
+  const changes: string[] = [];
+  member.availability.watch(() => {
+    const state = member.availability.absence ?? "open";
+    if (state !== (changes.at(-1) ?? "open")) changes.push(state);
+  });
+  return { member, clock: member.clock, changes };
+}
+
+async function running() {
+  const member = new FakeMember();
+  member.recover();
+  await member.clock.advance(8_000);
+  return observe(member);
+}
+
+describe("the client ports", () => {
+  it("stay open, without a query, through a start, a lost leader and a lag", async () => {
+    const { member, clock, changes } = observe(new FakeMember());
+    await clock.advance(20_000);
+    member.change({ leader: 1n as MemberId, leaderAgeMs: 0 });
+    await clock.advance(2_500);
+    member.recover();
+
+    member.loseLeader();
+    await clock.advance(20_000);
+    member.recover();
+    member.change({ lagMs: 60_000 });
+    await clock.advance(20_000);
+    assert.deepEqual([changes, member.queries], [[], 0]);
+  });
+
+  it("close during a slow start, and open as soon as the member has caught up", async () => {
+    const { member, clock, changes } = observe(new FakeMember());
+    member.change({ leader: 1n as MemberId, leaderAgeMs: 0 });
+    await clock.advance(3_300);
+    assert.deepEqual(changes, ["catching-up"]);
+
+    member.recover();
+    assert.deepEqual(changes, ["catching-up", "open"]);
+  });
+
+  it("stay closed after a fault until the member has caught up", async () => {
+    const { member, clock, changes } = await running();
+    member.setFault("disk-full");
+    await clock.advance(200);
+    member.change({ lagMs: 60_000 });
+    member.setFault(undefined);
+    await clock.advance(10_000);
+    assert.deepEqual(changes, ["disk-full", "catching-up"]);
+
+    member.recover();
+    assert.equal(changes.at(-1), "open");
+  });
+
+  for (const isPeerServing of [false, undefined]) {
+    it(`outlast an election, but reopen if the peer ${isPeerServing === false ? "does not serve" : "is silent"}`, async () => {
+      const { member, clock, changes } = await running();
+      member.setFault("stuck");
+      await clock.advance(1_000);
+      member.isPeerServing = isPeerServing;
+      await clock.advance(2_000);
+      assert.deepEqual(changes, ["stuck"]);
+
+      await clock.advance(1_100);
+      assert.deepEqual(changes, ["stuck", "open"]);
+      assert.equal(member.availability.impairment, undefined);
+    });
+  }
+
+  it("do not follow a fault that comes and goes", async () => {
+    const { member, clock, changes } = await running();
+    for (let round = 0; round < 10; round++) {
+      member.setFault(round % 2 === 0 ? "disk-full" : undefined);
+      await clock.advance(2_000);
+    }
+    assert.deepEqual(changes, ["disk-full"]);
+  });
+
+  it("stay open if all disks were full, and a peer's recovers first", async () => {
+    const { member, clock, changes } = await running();
+    member.isPeerServing = false;
+    member.setFault("disk-full");
+    await clock.advance(5_000);
+    member.isPeerServing = true;
+    await clock.advance(2_000);
+    member.setFault(undefined);
+    await clock.advance(5_000);
+    assert.deepEqual(changes, []);
+  });
+
+  it("of a leader close only after a transfer, which is not repeated at once", async () => {
+    const { member, clock, changes } = await running();
+    member.change({ isLeader: true });
+    member.setFault("disk-full");
+    await clock.advance(10_000);
+    assert.deepEqual([changes, member.transfers], [[], [2n, 2n]]);
+
+    member.change({ isLeader: false });
+    assert.deepEqual(changes, ["disk-full"]);
+  });
+});
