@@ -34,7 +34,7 @@ export function redirectError({ metadata }: Pick<RequestOrigin, "metadata">, has
   return hasLeader ? errors.unhealthy() : errors.noLeader();
 }
 
-type PeerEvidence = Pick<ServingPeers, "poll" | "verdict" | "latest">;
+type PeerEvidence = Pick<ServingPeers, "poll" | "verdict" | "areSilent" | "latest">;
 
 export interface AvailabilityOptions {
   readonly log: Pick<
@@ -165,7 +165,14 @@ export class Availability {
     if (!log.isDispensable) return undefined;
 
     const hasLeader = log.leader !== noMember;
-    if (hasLeader && fault() !== undefined) return this.#peers!.verdict === "none" ? undefined : "leaving";
+    if (fault() !== undefined) {
+      const { verdict, areSilent } = this.#peers!;
+      if (verdict !== "none") return "leaving";
+
+      const mayBePartitioned = !hasLeader && areSilent;
+      if (!mayBePartitioned) return undefined;
+    }
+
     if (this.#startedMs === undefined) return "starting";
     if (!hasLeader) return "leaderless";
     return this.#isBehind ? "behind" : undefined;

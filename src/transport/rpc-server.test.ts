@@ -32,6 +32,25 @@ it("holds early connections until servesFrom resolves", async () => {
   await test.stop();
 });
 
+it("ends an HTTP/1.1 connection after the response during which it was drained", async () => {
+  const server = await TestServer.start({
+    fetch: (request, peer) => {
+      if (request.path === "/drain") peer.drain?.(0);
+      return new Response("ok");
+    },
+  });
+  const client = connect(server.port, "127.0.0.1");
+  const closes = async (path: string) => {
+    client.write(`GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+    let text = "";
+    while (!text.includes("ok")) text += (await once(client, "data"))[0];
+    return /^connection: close/im.test(text);
+  };
+  assert.deepEqual([await closes("/"), await closes("/drain")], [false, true]);
+  client.destroy();
+  await server.stop();
+});
+
 describe("shutdown", () => {
   it("sends GOAWAY, completes calls in progress, and serves requests that were already in flight", async () => {
     const calls: GrpcCall[] = [];

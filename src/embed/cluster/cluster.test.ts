@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -199,6 +201,19 @@ describe("a fault", { timeout: 120_000 }, () => {
         const key = Buffer.from("counted");
         let count = 0n;
         for (; !reasons.has("noConnection"); count++) await client.unary(putMethod, { key });
+
+        // A load balancer can choose again only for a new connection.
+        const session = connectHttp2(endpoint).on("error", () => {});
+        const goaway = once(session, "goaway");
+        const headers = { ":method": "POST", ":path": putMethod.path, "content-type": "application/grpc" };
+        const reject = () => {
+          const stream = session.request({ ...headers, "client-api-version": "3.7" });
+          stream.on("error", () => {}).resume();
+          stream.end(Buffer.alloc(5));
+        };
+        const timer = setInterval(reject, 200);
+        await goaway.finally(() => clearInterval(timer));
+        session.destroy();
 
         await cluster.restore();
         await untilStatus(Status.SERVING);

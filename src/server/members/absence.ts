@@ -61,6 +61,7 @@ export class ServingPeers {
   #verdict: "unknown" | "serving" | "none" = "unknown";
   #latest: Member | undefined;
   #queriedMs = Number.NEGATIVE_INFINITY;
+  #respondedMs = Number.NEGATIVE_INFINITY;
   #servedMs = Number.NEGATIVE_INFINITY;
   #lackedMs = Number.NEGATIVE_INFINITY;
 
@@ -75,6 +76,12 @@ export class ServingPeers {
    */
   get verdict(): "unknown" | "serving" | "none" {
     return this.#verdict;
+  }
+
+  /** Whether no peer responds, so that they may be serving on the other side of a partition. */
+  get areSilent(): boolean {
+    const { settings, clock } = this.#options;
+    return clock.monotonicMs() - this.#respondedMs >= lastingMs(settings);
   }
 
   /** The peer that has most recently reported that it serves. */
@@ -106,12 +113,15 @@ export class ServingPeers {
     if (this.#pending.has(key)) return;
 
     this.#pending.add(key);
-    const isServing = await report(peer).then(showsService, () => false);
+    const response = await report(peer).catch(() => undefined);
     this.#pending.delete(key);
-    if (!isServing) return;
+    if (response === undefined) return;
+
+    this.#respondedMs = clock.monotonicMs();
+    if (!showsService(response)) return;
 
     this.#latest = peer;
-    this.#servedMs = clock.monotonicMs();
+    this.#servedMs = this.#respondedMs;
     if (this.#servedMs - this.#lackedMs >= lastingMs(settings)) this.#verdict = "serving";
   }
 }

@@ -7,6 +7,7 @@ import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import { mustExec } from "../../framework/exec.ts";
+import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { type Report, until } from "../../framework/report.ts";
 
@@ -270,19 +271,17 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   const usedBytes = emptyBytes - freeBytes(last);
 
   await last.disk.fill(bytes / 3);
-  last.member.start(flagsFor(hosts, flags));
+  const metricsPort = await freePort();
+  last.member.start(flagsFor(hosts, [...flags, `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`]));
   const leader = await leaderOf(hosts.slice(0, -1).map(({ member }) => member));
   const attempts = () => logged(leader, /failed to send database snapshot.*not enough disk space/);
   await until("the snapshot has been rejected three times", () => attempts() >= 3);
-  assert.match(await get(last.member, "readyz"), /not enough disk space for the leader's snapshot/);
-  assert.match(await get(last.member, "metrics"), /^etclite_snapshot_missing_disk_bytes [1-9]/m);
+  const onMetricsPort = async (path: string) => (await httpGet(metricsPort, path)).body;
+  assert.match(await onMetricsPort("/readyz"), /not enough disk space for the leader's snapshot/);
+  assert.match(await onMetricsPort("/metrics"), /^etclite_snapshot_missing_disk_bytes [1-9]/m);
   assert.equal(logged(last.member, /cannot catch up with the leader/), 1);
   assert.equal(logged(last.member, /receiving database snapshot/), 0);
-  const old = await last.member.post<{ kvs: unknown[] }>("kv/range", {
-    key: btoa("key/0"),
-    serializable: true,
-  });
-  assert.equal(old.kvs.length, 1);
+  await assert.rejects(httpGet(last.member.clientPort, "/livez"), { code: "ECONNREFUSED" });
 
   await last.disk.free(spaceFor(bytes, 2, keys) - usedBytes - Math.floor(bytes / 3));
   await caughtUp(last, first);

@@ -1,13 +1,7 @@
-/**
- * Fills real file systems under a single member and under members of a three-member cluster. Mounting
- * requires root on Linux.
- */
+/** Fills real file systems under a single member. Mounting requires root on Linux. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { Client } from "../../../src/client/client.ts";
-import { watch } from "../../../src/client/methods/watch.ts";
-import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import { type Report, until } from "../../framework/report.ts";
@@ -51,16 +45,6 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
   await report.check(
     "a deletion that other files have left no space for is rejected, and smaller ones end the full disk",
     () => onDisks(options, ["crowded"], (mounted) => deleteInPortions(mounted[0]!), 32),
-    timeoutMs,
-  );
-  await report.check(
-    "a leader with a full disk transfers leadership and its peers keep serving",
-    () => onDisks(options, ["one", "two", "three"], fillLeaderDisk),
-    timeoutMs,
-  );
-  await report.check(
-    "a follower with a full disk rejects linearizable reads and watches, and catches up once space is freed",
-    () => onDisks(options, ["four", "five", "six"], fillFollowerDisk),
     timeoutMs,
   );
 }
@@ -187,60 +171,4 @@ async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
   );
   for (let digit = 0; digit < 10; digit++) await deleteAndReclaim(member, `k${digit}`, `k${digit}:`);
   await untilWritable(member);
-}
-
-async function fillLeaderDisk(mounted: readonly MemberOnDisk[]): Promise<void> {
-  const members = mounted.map(({ member }) => member);
-  const flags = flagsOf(members);
-  for (const member of members) member.start(flags);
-  await Promise.all(members.map((member) => member.ready()));
-  const full = await leaderOf(members);
-  const { disk } = mounted.find(({ member }) => member === full)!;
-  const others = members.filter((member) => member !== full);
-  await disk.fill(0);
-  let written = 0;
-  await until("another member is the leader", async () => {
-    await others[0]!.postPut(`key${written++}`, big.slice(0, 100_000));
-    return (await leaderOf(members)) !== full;
-  });
-  await assert.rejects(full.postPut("k", "v"), noSpace);
-  for (const member of others) {
-    await member.postPut("k", member.name);
-    assert.match(await (await fetch(`${member.url}/health`)).text(), /true/);
-  }
-  await disk.free();
-  await until("the former leader accepts writes again", async () => {
-    await full.postPut("k", "v");
-    return true;
-  });
-  assert.equal(await full.stop(), 0);
-}
-
-async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void> {
-  const members = mounted.map(({ member }) => member);
-  for (const member of members) member.start(flagsOf(members));
-  await Promise.all(members.map((member) => member.ready()));
-  const leader = await leaderOf(members);
-  const { member: follower, disk } = mounted.find(({ member }) => member !== leader)!;
-  const client = new Client({ endpoints: [follower.url] });
-  const openWatch = () => client.duplex(watch, { requireLeader: true, timeoutMs: 60_000 });
-  const watching = await openWatch();
-  await disk.fill(0);
-  await leader.postPut("first", "1");
-  const read = (key: string, serializable: boolean) =>
-    follower.post<{ kvs?: unknown[] }>("kv/range", { key: btoa(key), serializable });
-  await until("the follower has no disk space for new entries", async () => {
-    await leader.postPut("big", big);
-    return await read("first", false).then(
-      () => false,
-      (error: Error) => /unhealthy cluster/.test(error.message),
-    );
-  });
-  for (const stream of [watching, await openWatch()])
-    await assert.rejects(stream.next(), /there is no connection available/);
-  client.close();
-  assert.equal((await read("first", true)).kvs?.length, 1);
-  await leader.postPut("last", "1");
-  await disk.free();
-  await until("the follower has caught up", async () => (await read("last", false)).kvs?.length === 1);
 }

@@ -4,6 +4,7 @@ import { randomFor, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
+import { absenceTrials } from "./absence-trials.ts";
 import { corruptionTrials } from "./corruption-trials.ts";
 import { diskBudgetTrials } from "./disk-budget-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
@@ -86,6 +87,7 @@ if (parts.includes("wal")) await walTrials(report, seed, Number(options.kills));
 if (parts.includes("recovery")) await recoveryTrials(report, common);
 if (parts.includes("stall")) await stallTrials({ ...common, random: randomFor(seed, "stall"), report });
 if (parts.includes("full")) await fullDiskTrials(report, common);
+if (parts.includes("full")) await absenceTrials(report, common);
 if (parts.includes("budget")) await diskBudgetTrials(report, common);
 if (parts.includes("read-only")) await readOnlyTrials(report, common);
 if (parts.includes("sweep")) {

@@ -74,6 +74,19 @@ describe("the client ports", () => {
     });
   }
 
+  it("of a full member without a leader give the real error, unless its peers may be serving elsewhere", async () => {
+    const { member, clock } = await running();
+    member.isPeerServing = false;
+    member.loseLeader();
+    member.setFault("disk-full");
+    await clock.advance(5_000);
+    assert.equal(member.availability.impairment, undefined);
+
+    member.isPeerServing = undefined;
+    await clock.advance(5_000);
+    assert.equal(member.availability.impairment, "leaderless");
+  });
+
   it("do not follow a fault that comes and goes", async () => {
     const { member, clock, changes } = await running();
     for (let round = 0; round < 10; round++) {
