@@ -1,6 +1,6 @@
 /**
  * A member that cannot serve closes its client ports, but only while a peer serves in its place. This file has both ends of the query that
- * establishes that. See ../DESIGN.md.
+ * establishes that. See api/grpc/redirect/DESIGN.md.
  */
 
 import type { Clock } from "../../lib/clock.ts";
