@@ -75,6 +75,9 @@ export class Redirector {
       return;
     }
 
+    // The client's next calls need not wait for the end of the hold.
+    this.#drain(call);
+
     const timer = this.#server.clock.after(holdMs, () => {
       if (this.#take(call) !== undefined) this.#fail(call, error);
     });
@@ -82,13 +85,16 @@ export class Redirector {
     call.onCancel(() => this.#take(call));
   }
 
-  /** Also ends the connection, so that a load balancer can choose again. */
   #fail(call: GrpcCall, error: EtcdError): void {
+    this.#drain(call);
+    call.fail(error);
+  }
+
+  /** Ends the connection of a call that this member does not serve, so that a load balancer can choose again. */
+  #drain({ peer }: GrpcCall): void {
     const { availability, settings } = this.#server;
     const drainMs = drainTimeouts * electionTimeoutMs(settings);
-    if (availability.impairment !== undefined && availability.ageMs >= drainMs) call.peer.drain?.(drainMs);
-
-    call.fail(error);
+    if (availability.impairment !== undefined && availability.ageMs >= drainMs) peer.drain?.(drainMs);
   }
 
   /** Ends a hold. Only the first caller gets a result, so a call that is served cannot also be redirected. */
