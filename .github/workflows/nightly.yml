@@ -18,7 +18,13 @@ jobs:
         # `suite` is the name and its options. `apt` lists packages that the runner lacks. `release` builds dist/release first.
         include:
           - suite: admission
-          - suite: availability
+          - suite: availability --only churn,patroni,full-disk,catching-up,restart-without-peers,halted
+            apt: haproxy protobuf-compiler libprotobuf-dev
+            micromamba: true
+          - suite: availability --only partition,leader-partition,inbound-partition,outbound-partition,slow-disk
+            apt: haproxy protobuf-compiler libprotobuf-dev
+          - suite: availability --only stalled-disk,frozen,defragmentation,memory-limit,rolling-restart,mixed
+            apt: haproxy protobuf-compiler libprotobuf-dev
           - suite: backup
             apt: rclone fuse3
           - suite: browser
@@ -38,6 +44,7 @@ jobs:
           - suite: crash --only recovery
           - suite: crash --only wal --kills 30
           - suite: crash --only full,budget
+            apt: postgresql
           - suite: ctl
           - suite: deb
             apt: debootstrap debian-archive-keyring

@@ -1,35 +1,11 @@
 /** Starts the workload of one client library, and collects what its clients observe. */
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";
 import { eventually } from "../../framework/report.ts";
-import { fetchBinary, node } from "../../framework/runtimes.ts";
-import { buildGoBinary, etcd3Installation } from "../../framework/tools.ts";
+import type { Library } from "./libraries.ts";
 import type { Observation, WorkloadSettings } from "./workload.ts";
-
-export interface Library {
-  readonly name: string;
-  readonly command: readonly [string, ...string[]];
-  readonly cwd?: string;
-  /** Whether it resends a write whose outcome is unknown, so that no server can prevent duplicates. */
-  readonly resendsWrites?: boolean;
-}
-
-/** Builds or installs the libraries on first use. */
-export async function prepareLibraries(): Promise<Library[]> {
-  return [
-    { name: "clientv3", command: [await buildGoBinary("test/compat/availability/go")] },
-    {
-      name: "etcd3",
-      command: [await fetchBinary(node), join(import.meta.dirname, "etcd3-workload.ts")],
-      cwd: await etcd3Installation(),
-      resendsWrites: true,
-    },
-    { name: "etclite/client", command: [process.execPath, join(import.meta.dirname, "etclite-workload.ts")] },
-  ];
-}
 
 /** Two puts and two gets. */
 const callsPerCycle = 4;
@@ -48,7 +24,10 @@ export class ClientProcess {
 
     // The environment could configure an HTTP proxy.
     const [command, ...args] = library.command;
-    this.#child = spawn(command, [...args, JSON.stringify(settings)], { cwd: library.cwd, env: {} });
+    this.#child = spawn(command, [...args, JSON.stringify(settings)], {
+      cwd: library.cwd,
+      env: { PATH: process.env["PATH"] },
+    });
     killOnExit(this.#child);
 
     const lines = lineSplitter((line) => {

@@ -1,6 +1,6 @@
 /** Compares the trials of one fault on etcd and on etclite. */
 import { table } from "../../framework/table.ts";
-import { callsOf, hasFailed, isWorse, type Measure, measures, sumCounts } from "./counts.ts";
+import { callsOf, hasFailed, isWorse, type Measure, measures, median } from "./counts.ts";
 import type { Fault } from "./faults.ts";
 import type { LibraryResult } from "./trial.ts";
 
@@ -10,23 +10,44 @@ type Server = (typeof servers)[number];
 /** Two trials that ran at the same time, and so under the same load of the host. */
 export type Round = Record<Server, readonly LibraryResult[]>;
 
-/** In a sick state, these must be zero even if they are not with etcd. */
+/** In a sick state that a library can escape, these must be zero even if they are not with etcd. */
 const zeroWhenSick: readonly Measure[] = ["failed once noticed", "missed events", "lost leases"];
 
-/** Describes each count by which etclite is worse in all of `rounds`. A further round can only shorten the list. */
-export function shortfalls(fault: Pick<Fault, "isSickState">, rounds: readonly Round[]): string[] {
-  return rounds[0]!.etclite.flatMap(({ library }, at) =>
-    measures.flatMap((measure) => {
-      // Under other faults, it depends on their timing which failures fall into that period.
-      if (measure === "failed once noticed" && !fault.isSickState) return [];
+type FaultTraits = Pick<Fault, "isSickState" | "closesPorts" | "redirectsLate">;
 
+/** The early clients of one library that use the victim. */
+const victimClientCount = 3;
+
+/** Returns the excess over etcd that is accepted. docs/reference/differences.md has the figures. */
+function allowanceOf(fault: FaultTraits, { library, counts }: LibraryResult, measure: Measure): number {
+  const isFailure = measure.startsWith("failed");
+  const staysOpen = fault.redirectsLate || (fault.isSickState && !fault.closesPorts);
+  if (staysOpen && library.ignoresRedirects && (isFailure || measure === "late events"))
+    return counts.calls / 4;
+
+  return library.losesCallAfterGoaway && isFailure ? victimClientCount : 0;
+}
+
+/** Describes each count by which etclite is worse. */
+export function shortfalls(fault: FaultTraits, rounds: readonly Round[]): string[] {
+  // Under other faults, it depends on their timing which failures fall into that period.
+  const compared = measures.filter((measure) => fault.isSickState || measure !== "failed once noticed");
+
+  return rounds[0]!.etclite.flatMap((result, at) => {
+    const { library } = result;
+    const canEscape = fault.closesPorts || (fault.isSickState && library.followsRedirects);
+
+    return compared.flatMap((measure) => {
       const countsOf = (server: Server) => rounds.map((round) => round[server][at]!.counts[measure]);
-      const mustBeZero = fault.isSickState && zeroWhenSick.includes(measure);
+      const mustBeZero = canEscape && zeroWhenSick.includes(measure);
       const reference = mustBeZero ? [0] : countsOf("etcd");
-      if (!isWorse(countsOf("etclite"), reference)) return [];
+      const allowance = mustBeZero ? 0 : allowanceOf(fault, result, measure);
+
+      const excess = countsOf("etclite").map((count) => count - allowance);
+      if (!isWorse(excess, reference)) return [];
       return `${library.name}, ${measure}: ${countsOf("etclite")} (${mustBeZero ? "target" : "etcd"}: ${reference})`;
-    }),
-  );
+    });
+  });
 }
 
 /** Formats a round's counts, followed by the errors of its failed calls. */
@@ -53,35 +74,28 @@ export function describeErrors(server: Server, { library, records }: LibraryResu
   return [...byError].map(([error, calls]) => `  ${server}, ${library.name}: ${calls.length} x ${error}`);
 }
 
-/** Formats the table of the troubleshooting guide. Each figure is a mean over the rounds. */
-export function guideTable(results: ReadonlyMap<Fault, readonly Round[]>): string {
-  const rows = [...results].map(([{ title }, rounds]) => {
-    function cell(summed: readonly Measure[], libraryName?: string): string {
-      const means = servers.map((server) => {
-        const all = rounds.flatMap((round) => round[server]);
-        const selected = all.filter(
-          ({ library }) => libraryName === undefined || library.name === libraryName,
-        );
-        const total = sumCounts(selected.map(({ counts }) => counts));
-        return summed.reduce((sum, measure) => sum + total[measure], 0) / rounds.length;
-      });
-      // Rounding up shows a zero only if nothing went wrong.
-      return means.map(Math.ceil).join(" / ");
-    }
-
-    const failedCalls = rounds[0]!.etcd.map(({ library }) =>
-      cell(["failed writes", "failed reads"], library.name),
-    );
-    return [title, ...failedCalls, cell(["late events", "missed events"]), cell(["lost leases"])];
-  });
-
-  const head = [
-    "Fault (etcd / etclite)",
-    "Failed calls: clientv3",
-    "npm etcd3",
-    "`etclite/client`",
-    "Late or missed events",
-    "Lost locks",
+/** Formats the table in DESIGN.md. A cell has the medians of failed calls, late or missed events, and lost locks. */
+export function resultTable(results: ReadonlyMap<Fault, readonly Round[]>): string {
+  const groups: readonly Measure[][] = [
+    ["failed writes", "failed reads"],
+    ["late events", "missed events"],
+    ["lost leases"],
   ];
+
+  function cell(rounds: readonly Round[], at: number): string {
+    const figuresOf = (server: Server) =>
+      groups.map((group) => {
+        const sums = rounds.map((round) =>
+          group.reduce((sum, name) => sum + round[server][at]!.counts[name], 0),
+        );
+        return median(sums);
+      });
+    return servers.map((server) => figuresOf(server).join(" ")).join(" / ");
+  }
+
+  const [firstRounds] = results.values();
+  const names = firstRounds![0]!.etcd.map(({ library }) => library.name);
+  const head = ["Fault (etcd / etclite)", ...names];
+  const rows = [...results].map(([{ title }, rounds]) => [title, ...names.map((_, at) => cell(rounds, at))]);
   return [head, head.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }

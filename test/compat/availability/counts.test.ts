@@ -51,7 +51,7 @@ describe("the availability suite's counts", () => {
 
 describe("the availability suite's verdict", () => {
   function round(etcd: number, etclite: number, measure: Measure = "failed writes"): Round {
-    const library = { name: "clientv3", command: [""] } as const;
+    const library = { name: "clientv3", command: [""], followsRedirects: true } as const;
     const trial = (count: number) => [
       { library, records: [], counts: { ...sumCounts([]), [measure]: count } },
     ];
@@ -62,6 +62,11 @@ describe("the availability suite's verdict", () => {
     assert.deepEqual(shortfalls({}, [round(0, 1), round(0, 1)]), [
       "clientv3, failed writes: 1,1 (etcd: 0,0)",
     ]);
+  });
+
+  it("reports a worse median, even if one round is as good as etcd's", () => {
+    assert.equal(shortfalls({}, [round(0, 20), round(0, 0), round(1, 20)]).length, 1);
+    assert.equal(shortfalls({}, [round(0, 20), round(0, 0), round(1, 0)]).length, 0);
   });
 
   it("accepts counts within etcd's own variation", () => {

@@ -83,12 +83,15 @@ export function sumCounts(all: readonly Counts[]): Counts {
   return Object.fromEntries(names.map((name) => [name, sumOf(name)])) as Counts;
 }
 
-/**
- * Whether every trial of etclite has a higher count than every trial of etcd. If the servers are equally good, the probability
- * of that is at most 1 / C(2n, n) for n trials each, whatever the distribution of the counts.
- */
-export const isWorse = (etclite: readonly number[], etcd: readonly number[]): boolean =>
-  Math.min(...etclite) > Math.max(...etcd);
+/** Of an even number of values, the lower of the two in the middle. */
+export const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) / 2)]!;
+
+/** Whether etclite's median exceeds etcd's by more than the noise: the range of etcd's own trials, or a quarter of its median. */
+export function isWorse(etclite: readonly number[], etcd: readonly number[]): boolean {
+  const noise = Math.max(Math.max(...etcd) - Math.min(...etcd), median(etcd) / 4);
+  return median(etclite) > median(etcd) + noise;
+}
 
 /**
  * Returns a client's history for porcupine, in which each put may take effect once. As in etcd's robustness tests, the applied

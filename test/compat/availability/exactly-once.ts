@@ -43,7 +43,8 @@ export async function assertExactlyOnce({ library, records, counts }: LibraryRes
   );
   assert.equal(counts.duplicates, 0, `${library.name} has duplicate writes or events`);
 
-  const injected = histories.map(withDoubleApply);
+  // A client whose puts have all failed has read no version that could be wrong.
+  const injected = histories.filter((history) => history.some(seenBy)).map(withDoubleApply);
   assert.deepEqual(
     await distinctVerdicts(injected),
     ["Illegal"],
@@ -55,9 +56,10 @@ async function distinctVerdicts(histories: readonly RegisterCall[][]): Promise<s
   return [...new Set(await verdictsOn(histories.map((history) => JSON.stringify(history))))];
 }
 
+const seenBy = ({ result }: RegisterCall) => (result?.kind === "get" ? result.seen : undefined);
+
 /** Returns what the reads would have seen if the put of a version halfway through the history had been applied twice. */
 function withDoubleApply(history: readonly RegisterCall[]): RegisterCall[] {
-  const seenBy = ({ result }: RegisterCall) => (result?.kind === "get" ? result.seen : undefined);
   const lastVersion = Math.max(...history.map((call) => seenBy(call)?.version ?? 0));
 
   return history.map((call) => {

@@ -22,10 +22,14 @@ export interface Site {
 
 export interface Fault {
   readonly name: string;
-  /** The fault's row in the troubleshooting guide. */
+  /** The fault's row in the table of results. */
   readonly title: string;
   /** The victim cannot serve and is able to notice that. From then on, it must cost its clients nothing. */
   readonly isSickState?: boolean;
+  /** A sick state in which the victim closes its client ports, which every client understands. */
+  readonly closesPorts?: boolean;
+  /** The victim has a leader, and redirects its clients only once it is a request timeout behind. */
+  readonly redirectsLate?: boolean;
   /** By default, the victim is a follower. */
   readonly hitsLeader?: boolean;
   /** The cluster under test has one member that runs etcd, which leads at first. */
@@ -46,11 +50,19 @@ export const diskBytes = 256 * mebibyte;
 const reconnectMs = 4_000;
 
 export const faults: readonly Fault[] = [
-  { name: "full-disk", title: "A follower's disk is full", isSickState: true, diskBytes, apply: fillDisk },
+  {
+    name: "full-disk",
+    title: "A follower's disk is full",
+    isSickState: true,
+    closesPorts: true,
+    diskBytes,
+    apply: fillDisk,
+  },
   {
     name: "catching-up",
     title: "A follower catches up over a slow link",
     isSickState: true,
+    closesPorts: true,
     apply: catchUpSlowly,
   },
   {
@@ -59,7 +71,13 @@ export const faults: readonly Fault[] = [
     isSickState: true,
     apply: restartWithoutPeers,
   },
-  { name: "halted", title: "A follower's database is corrupt", isSickState: true, apply: corruptDatabase },
+  {
+    name: "halted",
+    title: "A follower's database is corrupt",
+    isSickState: true,
+    closesPorts: true,
+    apply: corruptDatabase,
+  },
   { name: "partition", title: "A follower is cut off from its peers", isSickState: true, apply: partition },
   {
     name: "leader-partition",
@@ -78,6 +96,7 @@ export const faults: readonly Fault[] = [
   {
     name: "outbound-partition",
     title: "A follower can receive from its peers, but not send",
+    redirectsLate: true,
     apply: partitionOutbound,
   },
   {
@@ -90,6 +109,7 @@ export const faults: readonly Fault[] = [
   {
     name: "stalled-disk",
     title: "A follower's disk stalls",
+    redirectsLate: true,
     needsPausableDisk: true,
     apply: ({ pausableDisk }, hold) => pausableDisk!.pause(hold),
   },

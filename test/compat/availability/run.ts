@@ -7,24 +7,29 @@ import { Random, seedFrom } from "../../framework/random.ts";
 import { Report, skip } from "../../framework/report.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
-import { prepareLibraries } from "./client-process.ts";
-import { describeErrors, describeRound, guideTable, type Round, shortfalls } from "./comparison.ts";
+import { patroniInstallation } from "../clients/external-clients.ts";
+import { describeErrors, describeRound, type Round, resultTable, shortfalls } from "./comparison.ts";
+import { isWorse } from "./counts.ts";
 import { assertExactlyOnce, churn } from "./exactly-once.ts";
 import { type Fault, faults } from "./faults.ts";
+import { libraryNames, prepareLibraries } from "./libraries.ts";
+import { patroniFailoverSeconds } from "./patroni.ts";
 import { runTrial, type TrialOptions } from "./trial.ts";
 
-const names = ["churn", ...faults.map(({ name }) => name)];
+const names = ["churn", "patroni", ...faults.map(({ name }) => name)];
 const { options, binary, dir } = setUpSuite(
   "availability",
   {
     only: { type: "string", default: names.join() },
+    clients: { type: "string", default: libraryNames.join() },
     rounds: { type: "string", default: "6" },
     parallel: { type: "string", default: String(availableParallelism()) },
     cycles: { type: "string", default: "3" },
     seed: { type: "string" },
   },
   `  --only LIST     any of ${names.join()}
-  --rounds N      the number of rounds in which etclite must be worse to fail (default: 6)
+  --clients LIST  any of ${libraryNames.join()}
+  --rounds N      the number of rounds after which a worse median fails (default: 6)
   --parallel N    the number of faults that run at the same time (default: one per CPU)
   --cycles N      how often churn goes through the sick states, in about a minute each (default: 3)
   --seed N        selects churn's victims and durations`,
@@ -34,8 +39,11 @@ for (const name of selected)
   assert.ok(names.includes(name), `--only takes any of ${names.join()}, not ${name}`);
 
 const checkTimeoutMs = 3_600_000;
+/** A median of fewer rounds could pass by chance. */
+const roundsMin = Math.min(3, Number(options.rounds));
 const etcdBinary = await tool("etcd");
-const libraries = await prepareLibraries();
+const libraries = await prepareLibraries(options.clients.split(","));
+const patroniFaults = ["full-disk", "partition"];
 const report = new Report();
 const results = new Map(faults.map((fault) => [fault, [] as Round[]]));
 
@@ -74,8 +82,34 @@ async function compare(fault: Fault): Promise<void> {
     }
 
     const found = shortfalls(fault, rounds);
-    if (found.length === 0) return;
-    assert.ok(number < Number(options.rounds), `etclite is worse in every round:\n${found.join("\n")}`);
+    if (found.length === 0 && number >= roundsMin) return;
+    assert.ok(number < Number(options.rounds), `etclite has a worse median:\n${found.join("\n")}`);
+  }
+}
+
+async function comparePatroni(): Promise<void> {
+  if (process.getuid?.() !== 0) skip("mounting a disk requires root");
+  const installDir =
+    (await patroniInstallation()) ?? skip("micromamba, which downloads PostgreSQL, is not installed");
+
+  for (const fault of faults.filter(({ name }) => patroniFaults.includes(name))) {
+    const measure = (label: string, server: string) =>
+      patroniFailoverSeconds(fault, installDir, {
+        dir: join(dir, `patroni-${fault.name}-${label}`),
+        binary: server,
+        etcdBinary,
+      });
+
+    const etcd: number[] = [];
+    const etclite: number[] = [];
+    for (let number = 1; number <= roundsMin; number++) {
+      etcd.push(await measure(`${number}-etcd`, etcdBinary));
+      etclite.push(await measure(`${number}-etclite`, binary));
+    }
+
+    const summary = `Patroni, ${fault.name}: a new primary after ${etclite} s (etcd: ${etcd} s)`;
+    console.log(summary);
+    assert.ok(!isWorse(etclite, etcd), summary);
   }
 }
 
@@ -100,11 +134,12 @@ const queue = selected.values();
 async function runQueued(): Promise<void> {
   for (const name of queue) {
     const fault = faults.find((candidate) => candidate.name === name);
-    await report.check(name, fault ? () => compare(fault) : checkChurn, checkTimeoutMs);
+    const other = name === "churn" ? checkChurn : comparePatroni;
+    await report.check(name, fault ? () => compare(fault) : other, checkTimeoutMs);
   }
 }
 await Promise.all(Array.from({ length: Number(options.parallel) }, runQueued));
 
 const measured = new Map([...results].filter(([, rounds]) => rounds.length > 0));
-if (measured.size > 0) console.log(`\n${guideTable(measured)}\n`);
+if (measured.size > 0) console.log(`\n${resultTable(measured)}\n`);
 report.finish();

@@ -9,7 +9,8 @@ import { PausableDisk } from "../../framework/cluster/pausable-disk.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 import { eventually, retryUntilSuccess } from "../../framework/report.ts";
 import { type Event, eventOf } from "../../framework/test-client.ts";
-import { ClientProcess, type Library } from "./client-process.ts";
+import { startBalancer } from "./balancer.ts";
+import { ClientProcess } from "./client-process.ts";
 import {
   type ClientRecord,
   type Counts,
@@ -21,6 +22,7 @@ import {
   timeoutMs,
 } from "./counts.ts";
 import { diskBytes, type Fault, makeLeader, type Site } from "./faults.ts";
+import type { Library } from "./libraries.ts";
 import { nowMs } from "./workload.ts";
 
 export interface TrialOptions {
@@ -56,9 +58,18 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   await using cleanup = new AsyncDisposableStack();
   const site = await startSite(fault, options, cleanup);
 
-  const settings = { endpoints: site.cluster.urls, intervalMs, timeoutMs, ttlSeconds };
-  const processes = libraries.map((library) => new ClientProcess(library, settings));
-  for (const clients of processes) cleanup.defer(() => clients.kill());
+  const processes: ClientProcess[] = [];
+  for (const library of libraries) {
+    const { urls } = site.cluster;
+    const endpoints = library.balancer ? [await startBalancer(library.balancer, urls, dir, cleanup)] : urls;
+    const clients = new ClientProcess(library, { endpoints, intervalMs, timeoutMs, ttlSeconds });
+    cleanup.defer(() => clients.kill());
+    processes.push(clients);
+
+    // Processes that load at the same time slow each other's first calls. Clients that are added meanwhile would make theirs in step.
+    await clients.addClients(1);
+    await clients.untilAllReport("lock");
+  }
   await Promise.all(processes.map(startEarlyClients));
   for (const clients of processes) assertUndisturbed(clients);
 
@@ -87,9 +98,9 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   return results;
 }
 
-async function startSite(
+export async function startSite(
   fault: Fault,
-  { dir, binary, etcdBinary }: TrialOptions,
+  { dir, binary, etcdBinary }: Pick<TrialOptions, "dir" | "binary" | "etcdBinary">,
   cleanup: AsyncDisposableStack,
 ): Promise<Site> {
   const network = new PeerNetwork();
@@ -115,10 +126,6 @@ async function startSite(
 }
 
 async function startEarlyClients(clients: ClientProcess): Promise<void> {
-  // Clients that are added while the process is loading would all make their calls at the same time.
-  await clients.addClients(1);
-  await clients.untilAllReport("lock");
-
   await clients.addClients(earlyClientCount - 1);
   await clients.untilAllReport("lock");
   await clients.untilAllReport("event");
@@ -134,7 +141,7 @@ function assertUndisturbed(clients: ClientProcess): void {
   );
 }
 
-function assertSick({ client }: ClusterMember): Promise<void> {
+export function assertSick({ client }: ClusterMember): Promise<void> {
   return assert.rejects(client.put("probe", "", { timeoutMs }), "the fault had no effect on its victim");
 }
 

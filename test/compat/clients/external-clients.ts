@@ -40,17 +40,20 @@ export async function patroniInstallation(): Promise<string | undefined> {
   return dir;
 }
 
-/** Builds the Java checks and downloads jetcd with its dependencies. */
-export async function javaClient(): Promise<ClientCommand> {
-  const source = join(repository, "test", "compat", "clients", "java");
+export const javaClient = (): Promise<ClientCommand> =>
+  buildJava("test/compat/clients/java", "etclite.Checks");
+
+/** Builds the Maven project in `project` (relative to the repository), and downloads its dependencies. */
+export async function buildJava(project: string, mainClass: string): Promise<ClientCommand> {
+  const source = join(repository, project);
   const dir = join(toolsDir, `clients-java-${hashOf(source)}`);
   if (!existsSync(dir)) {
-    console.error("building the jetcd checks");
+    console.error(`building ${project}`);
     const part = `${dir}.${process.pid}`;
     const args = ["-q", "-B", "-f", join(source, "pom.xml"), `-DbuildDirectory=${part}`, "package"];
     await mustExec("mvn", args, { timeoutMs: 600_000 });
     renameSync(part, dir);
   }
   const classPath = [join(dir, "classes"), join(dir, "lib", "*")].join(":");
-  return { binary: "java", args: ["-cp", classPath, "etclite.Checks"] };
+  return { binary: "java", args: ["-cp", classPath, mainClass] };
 }

@@ -150,7 +150,7 @@ interface PostgresOptions {
 }
 
 /** A PostgreSQL server and the Patroni process that manages it. */
-class Postgres {
+export class Postgres {
   readonly restPort: number;
   readonly #dir: string;
   readonly #child: ChildProcess;
