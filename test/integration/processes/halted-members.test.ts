@@ -54,7 +54,10 @@ it("a halted member is absent while a peer serves, and open once all have halted
         `--endpoints=${cluster.urls.join()}`,
         "status",
       ]);
-      return /^n1: has closed its client ports, because it is halted by corruption/m.test(stdout);
+      return (
+        /^n1: has closed its client ports, because it is halted by corruption/m.test(stdout) &&
+        !stdout.includes("nothing listens")
+      );
     });
 
     await once(squatter.listen(first.clientPort, "127.0.0.1"), "listening");

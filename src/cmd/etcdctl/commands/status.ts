@@ -219,16 +219,15 @@ function roleOf({ member }: MemberState, leader: bigint): MemberSummary["role"] 
 
 /** A member that is down or has closed its client ports has no further problem for its endpoint. */
 function countProblems(members: Summary["members"], failedEndpoints: Summary["failedEndpoints"]): number {
-  const down = members.filter(isUnreachable);
+  const isDown = ({ role, problems }: MemberSummary) => role === "no response" && problems.length > 0;
+  const down = members.filter((member) => isDown(member) || isAbsent(member));
   const downUrls = down.flatMap(({ clientURLs }) => clientURLs);
   const unexplained = failedEndpoints.filter(({ endpoint }) => !downUrls.includes(endpoint));
 
   return unexplained.length + members.flatMap(({ problems }) => problems).length;
 }
 
-function isUnreachable({ role, problems }: MemberSummary): boolean {
-  return problems.some(({ kind }) => role === "no response" || kind === "absent");
-}
+const isAbsent = ({ problems }: MemberSummary): boolean => problems.some(({ kind }) => kind === "absent");
 
 function settingNotices({ member, ignored_settings }: MemberState): string[] {
   return ignored_settings.map((text) => `${member!.name} ignores a setting: ${text}`);
@@ -246,11 +245,14 @@ export function verdictOf(problemCount: number, risk: string, memberCount: numbe
 /** Returns the table of members, followed by paragraphs that are wrapped at `width` columns. */
 function describe({ ok, verdict, members, failedEndpoints, notices }: Summary, width: number): string {
   const paragraphs = problemParagraphs(members);
-  paragraphs.push(failedEndpoints.map(({ endpoint, error }) => `${endpoint}: ${error}`));
 
-  const mayBeDown = (member: MemberSummary) => member.role === "no response" || isUnreachable(member);
-  const allRespond = members.length > 0 && !members.some(mayBeDown);
-  if (allRespond && failedEndpoints.length > 0) {
+  // The advice for a port on which nothing listens would mislead here.
+  const closedUrls = members.filter(isAbsent).flatMap(({ clientURLs }) => clientURLs);
+  const unexplained = failedEndpoints.filter(({ endpoint }) => !closedUrls.includes(endpoint));
+  paragraphs.push(unexplained.map(({ endpoint, error }) => `${endpoint}: ${error}`));
+
+  const allRespond = members.length > 0 && members.every(({ role }) => role !== "no response");
+  if (allRespond && unexplained.length > 0) {
     paragraphs.push([
       "If a member has moved or left, update --endpoints or the context in ~/.config/etclite/ctl.yaml.",
     ]);
