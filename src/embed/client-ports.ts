@@ -43,7 +43,7 @@ export class ClientPorts {
     this.#options = options;
   }
 
-  /** Rejects with the system error if a port cannot be bound. The others may then be open. */
+  /** Rejects with the system error if a port cannot be bound. Other ports may then be open. */
   async open(): Promise<void> {
     const { groups, settings, logger } = this.#options;
     const opened: Listener[][] = [];

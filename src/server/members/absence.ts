@@ -1,5 +1,5 @@
 /**
- * A member that cannot serve closes its client ports, but only while a peer serves in its place. This file has both ends of the query that
+ * A member that cannot serve closes its client ports, but only while a peer serves instead. This file has both ends of the query that
  * establishes that. See api/grpc/redirect/DESIGN.md.
  */
 

@@ -18,7 +18,7 @@ export async function patroniFailoverSeconds(
   const home = scratchDir("patroni");
   chmodSync(home, 0o755);
 
-  // Patroni stays with its first member until that fails, and learns the others from it.
+  // Patroni stays with its first member until that fails, and learns the other endpoints from it.
   async function start(name: string, memberPort: number): Promise<Postgres> {
     const node = await Postgres.start({ installDir, home, name, hosts: [`127.0.0.1:${memberPort}`] });
     cleanup.defer(() => node.kill());
