@@ -57,7 +57,8 @@ export interface PeerQueries {
   /**
    * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
    * with `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it, and with another error if
-   * it is unreachable or takes longer than `timeoutMs` (default: one minute).
+   * it is unreachable or takes longer than `timeoutMs` (default: one minute). The request outlasts a minute only
+   * while the member stays connected.
    */
   hashKv(member: Member, url: string, revision: number, timeoutMs?: number): Promise<PeerHash>;
   /**

@@ -56,7 +56,7 @@ export interface PeerLimits {
   readonly smallBodyBytes: number;
   /** Timeout of version requests and of requests forwarded to the leader. */
   readonly requestTimeoutMs: number;
-  /** Timeout of hash requests. Hashing millions of keys is slow. */
+  /** Timeout of hash requests. Hashing millions of keys is slow. A longer request checks at this interval that the peer is still active. */
   readonly hashTimeoutMs: number;
   readonly http: Http1Limits;
 }

@@ -237,13 +237,32 @@ export class PeerTransport implements Peers {
     return fetchBackupCheckpoint(member, this.local, this.#requestOptions);
   }
 
-  hashKv(
-    _member: Member,
+  async hashKv(
+    { id }: Member,
     url: string,
     revision: number,
     timeoutMs = this.limits.hashTimeoutMs,
   ): Promise<PeerHash> {
-    return fetchHash(url, revision, this.local.clusterId, { ...this.#requestOptions, timeoutMs });
+    // The request's own connection does not reveal a peer that has frozen or lost its power, but the peer's streams do.
+    const { clock } = this.#environment;
+    const sinceMs = this.activeSinceMs(id);
+    const lost = new AbortController();
+    const checkPeer = (): void => {
+      const hasStayedActive = sinceMs !== undefined && this.activeSinceMs(id) === sinceMs;
+      if (hasStayedActive) timer = clock.after(this.limits.hashTimeoutMs, checkPeer);
+      else lost.abort();
+    };
+    let timer = clock.after(this.limits.hashTimeoutMs, checkPeer);
+
+    try {
+      const options = { ...this.#requestOptions, timeoutMs };
+      return await fetchHash(url, revision, this.local.clusterId, options, lost.signal);
+    } catch (cause) {
+      if (!lost.signal.aborted) throw cause;
+      throw new Error("lost the connection to the peer while waiting for its hash", { cause });
+    } finally {
+      timer.cancel();
+    }
   }
 
   renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]> {

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
-import { after, before, describe, it } from "node:test";
+import { after, before, describe, it, type TestContext } from "node:test";
 import { errors } from "../../../codec/errors/table.ts";
 import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { ClusterId } from "../../../lib/ids.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import type { Member } from "../../../state/membership/member.ts";
 import { fetchHash } from "../requests/hash-kv.ts";
-import { requestOptions, TestMember } from "../testing/test-member.ts";
+import { requestOptions, startMembers, TestMember, untilConnected } from "../testing/test-member.ts";
 
 const found = { hash: 0xffff_fffe, compactRevision: -1, hashRevision: 7, revision: 9 };
 
@@ -57,5 +59,50 @@ describe("GET /members/hashkv", () => {
       "mvcc: required revision has been compacted\n",
     ]);
     assert.deepEqual(await send("POST", "{}"), [405, "Method Not Allowed\n"]);
+  });
+});
+
+describe("a hash request with a long timeout", () => {
+  const hashTimeoutMs = 10;
+  const hourMs = 3_600_000;
+
+  /** Returns a pending request to a connected peer, which responds when `hashed` resolves. */
+  async function startRequest(t: TestContext) {
+    const started = Promise.withResolvers<void>();
+    const hashed = Promise.withResolvers<typeof found>();
+    const forPeer = () => {
+      started.resolve();
+      return hashed.promise;
+    };
+    const limits = { hashTimeoutMs, streamTimeoutMs: hourMs };
+    const members = await startMembers(2, { limits, member: { hashes: { forPeer } } });
+    t.after(() => {
+      hashed.resolve(found);
+      return Promise.all(members.map((member) => member.stop()));
+    });
+    await untilConnected(members);
+
+    const [local, peer] = members as [TestMember, TestMember];
+    const response = local.transport.hashKv({ id: peer.id } as Member, peer.url, 7, hourMs);
+    await started.promise;
+    return { local, peer, hashed, response };
+  }
+
+  it("outlasts the usual timeout while the peer stays connected", async (t) => {
+    const { hashed, response } = await startRequest(t);
+    systemClock.after(5 * hashTimeoutMs, () => hashed.resolve(found));
+    assert.deepEqual(await response, found);
+  });
+
+  it("ends when the peer's streams are lost, although its own connection stays open", async (t) => {
+    const { peer, response } = await startRequest(t);
+    peer.transport.stop();
+    await assert.rejects(response, /lost the connection to the peer/);
+  });
+
+  it("ends when the peer is removed", async (t) => {
+    const { local, peer, response } = await startRequest(t);
+    local.transport.remove(peer.id);
+    await assert.rejects(response, /lost the connection to the peer/);
   });
 });

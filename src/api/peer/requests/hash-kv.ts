@@ -22,6 +22,7 @@ export async function fetchHash(
   revision: number,
   clusterId: ClusterId,
   { client, timeoutMs }: RequestOptions,
+  signal?: AbortSignal,
 ): Promise<PeerHash> {
   const response = await client.request(
     parseEtcdUrl(url),
@@ -31,7 +32,7 @@ export async function fetchHash(
       headers: { "Content-Type": "application/json", "X-Etcd-Cluster-ID": formatId(clusterId) },
       body: new TextEncoder().encode(JSON.stringify(revision === 0 ? {} : { revision })),
     },
-    { timeoutMs, maxBodyBytes: responseBytesMax },
+    { timeoutMs, maxBodyBytes: responseBytesMax, signal },
   );
   const text = new TextDecoder().decode(response.body);
   const reason = response.status === 400 && parseReason(text, ["compacted", "futureRev"]);
