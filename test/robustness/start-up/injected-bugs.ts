@@ -17,7 +17,7 @@ interface Bug {
 export const bugs: readonly Bug[] = [
   {
     rule: "nothing is deleted",
-    check: "state/1/auto/restore/stopped log+store renamed",
+    check: "state/1/auto/restore/stopped store+wal renamed",
     patch: ["server/datadir/quarantine.ts", "!found.hasRun && own.every(", "!found.hasRun && own.some("],
   },
   {
@@ -32,7 +32,7 @@ export const bugs: readonly Bug[] = [
   },
   {
     rule: "every refusal has a remedy",
-    check: "state/1/new/none/stopped log missing",
+    check: "state/1/new/none/stopped wal missing",
     patch: ["server/datadir/plan-start.ts", "isMissing && !acceptsMissingWal", "isMissing"],
   },
 ];

@@ -74,8 +74,8 @@ export async function stateTrials(site: Site, origin: Origin): Promise<Trial[]> 
   const [{ keys, issued }, image] = [site, join(site.dir, "image")];
   copy(site.disks, image);
   const entries = entriesIn(first.path()).filter((name) => !/^(lost|corrupt)-/.test(name));
-  const both = entries.filter((name) => /^(log|store|store\.2)$/.test(name));
-  const bothFiles = entries.filter((name) => /^log\/.*\.wal$|\/store\.db$/.test(name));
+  const both = entries.filter((name) => /^(wal|store|store\.2)$/.test(name));
+  const bothFiles = entries.filter((name) => /^wal\/.*\.wal$|\/store\.db$/.test(name));
   const hasBytes = (name: string) => filesIn(first.path(name)).some((file) => statSync(file).size > 0);
   return [...entries.map((name) => [name]), both, bothFiles].flatMap((names) =>
     Object.entries(faults)
@@ -111,7 +111,7 @@ async function checkStart(site: Site, random: Random, names: readonly string[]):
   const operator = new Operator(site, random);
   const keys = typeof outcome === "string" ? await operator.recover() : outcome;
   const isOnlyCopy = shape.size === 1 && shape.backup === "none";
-  const mayLose = isOnlyCopy && names.some((name) => /^log$|\.wal$/.test(name));
+  const mayLose = isOnlyCopy && names.some((name) => /^wal(\/etclite)?$|\.wal$/.test(name));
   if (mayLose) site.keys = site.keys.slice(0, keys.length);
   // Without a database, a WAL or a backup, nothing records the last revision.
   if (isOnlyCopy && names.length > 1 && keys.length === 0) site.issued = 0;
