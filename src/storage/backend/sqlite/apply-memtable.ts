@@ -197,6 +197,8 @@ export class MemtableWriter {
       const row = cur.get(key);
       if (row !== undefined) return row;
       if (!isImport) {
+        // If a corrupt key has hidden the row, the error must name that row, so that it is rebuilt.
+        cur.verifyAround(key);
         throw new BackendCorruptError(
           this.#file,
           `key ${keyName(key)}`,

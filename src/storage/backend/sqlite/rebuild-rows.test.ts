@@ -25,6 +25,7 @@ const keyOf = (index: number): string => `key ${String(index).padStart(3, "0")}`
 describe("a corrupt row", () => {
   const original = join(root, "original");
   let expected: Expected;
+  /** Updates key 150, and compacts the entire history. */
   let compaction: SealedMemtable;
 
   // Keys 0 to 99 are deleted. Key 150 has versions on both sides of a milestone and of the compact revision.
@@ -49,7 +50,7 @@ describe("a corrupt row", () => {
     await store.close();
     expected = expectedOf(model);
 
-    history.put("last").compactTo(history.revision);
+    history.put(keyOf(150), "last").compactTo(history.revision);
     compaction = history.memtable();
   });
 
@@ -115,6 +116,15 @@ describe("a corrupt row", () => {
         assert.deepEqual((await checkOnce(dir)).problems, []);
       });
     }
+
+    it(`of cur is rebuilt by a write of its key, with a flipped bit in the ${part}`, async () => {
+      const dir = copy();
+      await flip(dir, "cur", keyOf(150), at);
+      const store = await openLocally(dir, { pageSize });
+      await store.write(compaction);
+      await store.close();
+      assert.deepEqual((await checkOnce(dir)).problems, []);
+    });
 
     it(`of tombstone does not outlive a compaction, with a flipped bit in the ${part}`, async () => {
       const dir = copy();
