@@ -237,6 +237,20 @@ describe("etcdutl snapshot restore", () => {
     assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
   });
 
+  it("accepts a --wal-dir inside the member directory", async () => {
+    const path = await validSnapshot();
+    for (const name of ["wal", "raft/log", "."]) {
+      const dir = newDir();
+      const walDir = join(dir, "member", name);
+      const { status, err } = await utl("snapshot", "restore", path, "--data-dir", dir, "--wal-dir", walDir);
+      assert.equal(status, 0, err);
+      assert.equal(readdirSync(walDir).filter((file) => file.endsWith(".wal")).length, 1);
+
+      const checked = await utl("check", "--data-dir", dir, "--wal-dir", walDir);
+      assert.match(checked.out, /^start: serve/m);
+    }
+  });
+
   it("explains that a copy of etclite's member/snap/db has no data", async () => {
     const dir = newDir();
     await utl("snapshot", "restore", await validSnapshot(), "--data-dir", dir);

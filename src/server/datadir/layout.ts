@@ -8,7 +8,7 @@
  */
 
 import { lstat, readdir, stat } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { exists } from "../../lib/runtime/exists.ts";
@@ -99,6 +99,14 @@ export const dirsOf = ({ dataDir, walDir }: Pick<Config, "dataDir" | "walDir">):
   dataDir: resolve(dataDir),
   walDir: walDir === "" ? undefined : resolve(walDir),
 });
+
+/** Returns the path of the WAL directory relative to `member`, or undefined if `--wal-dir` is outside it. */
+export function walPathInMember({ dataDir, walDir }: MemberDirs): string | undefined {
+  const member = memberDirOf(dataDir);
+  const path = relative(member, walDir ?? walDirIn(member));
+  const isOutside = isAbsolute(path) || path.split(sep)[0] === "..";
+  return isOutside ? undefined : path;
+}
 
 /** The directories that may be on a disk of their own, starting with those that always have data. */
 export function mountableDirsOf({ dataDir, walDir }: MemberDirs): string[] {

@@ -7,9 +7,15 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
-import { walDirIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
-import { dirsOf, isSeparateDisk, type MemberDirs, names, quarantinePrefix } from "./layout.ts";
+import {
+  dirsOf,
+  isSeparateDisk,
+  type MemberDirs,
+  names,
+  quarantinePrefix,
+  walPathInMember,
+} from "./layout.ts";
 
 /**
  * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those directories. Their parents may
@@ -47,11 +53,13 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
 const walFromEnd = (found: Inventory): Entry[] => entriesOfKind(found, "WAL").reverse();
 
 /** @throws Error if a new `member` directory would put data on other disks than the operator has chosen. */
-async function checkReplaceable({ member, stores, log }: Inventory, { walDir }: MemberDirs): Promise<void> {
-  const defaultLog = walDirIn(member);
-  const isWalInMember =
-    walDir === undefined && !(await isSeparateDisk(defaultLog)) && !(await isSeparateDisk(log));
-  const hasPlainLayout = stores === member && (log === walDir || isWalInMember);
+async function checkReplaceable({ member, stores, log }: Inventory, dirs: MemberDirs): Promise<void> {
+  const walPath = walPathInMember(dirs);
+  const isWalPlain =
+    walPath === undefined
+      ? log === dirs.walDir
+      : !(await isSeparateDisk(join(member, walPath))) && !(await isSeparateDisk(log));
+  const hasPlainLayout = stores === member && isWalPlain;
   if (hasPlainLayout && !(await isSeparateDisk(member))) return;
 
   throw new Error(

@@ -23,6 +23,7 @@ import {
   type Operation,
   stagingDirOf,
   stagingNames,
+  walPathInMember,
 } from "./layout.ts";
 import { incompleteError } from "./plan-start.ts";
 import { checkStopped, setMemberAside } from "./quarantine.ts";
@@ -100,6 +101,9 @@ export async function stageMember<T>(
 
 /** One run of an operation, and what it must know to undo its changes. */
 class StagingAttempt {
+  /** As the operator has set them. */
+  readonly #configured: MemberDirs;
+  /** Without a WAL directory inside `member`, which is built in the staging directory and published with it. */
   readonly #dirs: MemberDirs;
   readonly #operation: Operation;
   readonly #replaces: boolean;
@@ -113,17 +117,19 @@ class StagingAttempt {
   #isStarted = false;
 
   constructor(dirs: MemberDirs, operation: Operation, replaces: boolean) {
-    this.#dirs = dirs;
+    const walPath = walPathInMember(dirs);
+    this.#configured = dirs;
+    this.#dirs = walPath === undefined ? dirs : { ...dirs, walDir: undefined };
     this.#operation = operation;
     this.#replaces = replaces;
     this.#staging = stagingDirOf(dirs.dataDir, operation);
-    this.#paths = { stores: this.#staging, log: dirs.walDir ?? walDirIn(this.#staging) };
+    this.#paths = { stores: this.#staging, log: this.#dirs.walDir ?? join(this.#staging, walPath!) };
   }
 
   /** Checks that the directories may be written, and creates and locks the staging directory. */
   async lock(): Promise<void> {
     const { dataDir, walDir } = this.#dirs;
-    if (this.#replaces) await checkStopped(this.#dirs);
+    if (this.#replaces) await checkStopped(this.#configured);
     else await this.#rejectExistingData();
 
     this.#isRetry = await exists(this.#staging);
@@ -205,7 +211,7 @@ class StagingAttempt {
     const { walDir } = this.#dirs;
     let oldData: string[] = [];
     if (this.#replaces) {
-      oldData = await setMemberAside(this.#dirs);
+      oldData = await setMemberAside(this.#configured);
       if (walDir !== undefined) await rejectWal(walDir);
     }
 
