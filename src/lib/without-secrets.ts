@@ -3,8 +3,8 @@
 /** Each pattern's first group is kept, so that the reader sees what was given. */
 const patterns = [
   /(etclite-(?:secret|join)-\d+(?::|%3A))[\w-]+/gi,
-  // A JWT's header is base64 of `{"`.
-  /(\beyJ)[\w-]{8,}\.[\w-]+\.[\w-]+/g,
+  // A JWT's header is base64 of `{"`. It must begin a run of base64, or a client's "eyJ-eyJ-..." would take quadratic time.
+  /(?<![\w-])(-*eyJ)[\w-]{8,}\.[\w-]+\.[\w-]+/g,
   /(AGE-SECRET-KEY-(?:PQ-)?1)\w+/gi,
   /(BEGIN [A-Z ]{0,20}PRIVATE KEY-----)(?:[\w\s+/=]|\\[nr])+/g,
 ];
