@@ -5,7 +5,7 @@ import { evictedAmong, intrudersAmong } from "./eviction.ts";
 
 /**
  * Each member is NAME:SECRET. The secret is empty if it does not respond, and "never" if it has never started. With "relayed", the first
- * member responds at its URL.
+ * member responds at its URL. With "later", it is in a rotation from the new secret to another.
  */
 function reportsOf(members: string) {
   return members.split(" ").map((text, at) => {
@@ -15,7 +15,8 @@ function reportsOf(members: string) {
     if (state === "" || state === "never") return { member };
 
     const memberId = state === "relayed" ? 0n : member.id;
-    return { member, secret: { id: "new" }, status: { header: { memberId } } };
+    const secret = state === "later" ? { id: "later", previousId: "new" } : { id: "new" };
+    return { member, secret, status: { header: { memberId } } };
   });
 }
 
@@ -34,6 +35,11 @@ describe("the member with an evicted name", () => {
   it("stays if it has the new secret, or a restore has listed it", () => {
     assert.deepEqual(evicted("a:new b:new c:new"), []);
     assert.deepEqual(evicted("a:new b:new c:never"), []);
+  });
+
+  it("stays if it has begun a later rotation", () => {
+    assert.deepEqual(evicted("a:new b:later c:later"), []);
+    assert.deepEqual(intruders("a:new b:later c:later", "a b"), []);
   });
 });
 

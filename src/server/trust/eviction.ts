@@ -75,9 +75,14 @@ export class Eviction {
   }
 }
 
-/** The evicted host may have pointed its member's URL at an honest one, so the response must be the member's own. */
-const holdsSecret = ({ member, secret, status }: Report, secretId: string): boolean =>
-  secret?.id === secretId && status?.header?.memberId === member.id;
+function holdsSecret({ member, secret, status }: Report, secretId: string): boolean {
+  // A member that has begun the next rotation holds it as its previous secret.
+  const hasSecret = secret?.id === secretId || secret?.previousId === secretId;
+
+  // The evicted host may have pointed its member's URL at an honest one.
+  const isOwnResponse = status?.header?.memberId === member.id;
+  return hasSecret && isOwnResponse;
+}
 
 /**
  * A member that has a name, but has never started, was listed by an operator: in a restore or a rebuild, which may be later than the
