@@ -81,11 +81,15 @@ export class TrustSync {
     const { server, trust } = this.#options;
     const { version } = trust;
     if (version === this.#proposedVersion || !server.hasLeader || trust.retiredError) return;
-    if (possibleEtcdUrl(server.cluster, trust) !== undefined) return;
+
+    const mayHaveEtcd = () => possibleEtcdUrl(server.cluster, trust) !== undefined;
+    if (mayHaveEtcd()) return;
 
     const findNews = () => server.auth.state.trust.newsIn(trust.facts());
     // A member that has just started has yet to apply what its record has.
     if (countFacts(findNews()) > 0) await linearize(server.log);
+    // A member that is joining has only now learned its peers, and etcd would exit on the entry.
+    if (mayHaveEtcd()) return;
 
     const { retired, certificates } = findNews();
     if (retired.length + certificates.length === 0) {
