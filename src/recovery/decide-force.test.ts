@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decide } from "./decide.ts";
 import type { Serving } from "./facts.ts";
-import { clusterVoter, factsOf, starting } from "./testing/examples.ts";
+import { clusterVoter, factsOf, soleVoter, starting } from "./testing/examples.ts";
 
 function stepAt(
   nowMs: number,
@@ -24,6 +24,24 @@ describe("a member that has ignored --force-new-cluster", () => {
   it("fails after 15 s without a peer if the flag may have acted before", () => {
     assert.deepEqual(stepAt(14_999, "again"), polls);
     assert.deepEqual(stepAt(15_000, "again"), { action: "reject force" });
+  });
+
+  it("first lets its witness take over", () => {
+    const data = {
+      ...clusterVoter,
+      ignoredForce: "again",
+      hasWitness: true,
+      witnessDelayMs: 20_000,
+    } as const;
+    assert.deepEqual(stepAt(34_999, "again", { data }), polls);
+    assert.deepEqual(stepAt(35_000, "again", { data }), { action: "reject force" });
+  });
+
+  it("does neither as the sole voter, which an automatic restore creates", () => {
+    for (const ignoredForce of ["after a restore", "again"] as const) {
+      const data = { ...soleVoter, ignoredForce };
+      assert.deepEqual(stepAt(60_000, ignoredForce, { data }), { action: "watch" });
+    }
   });
 
   it("does neither while a peer responds, nor once it has served", () => {

@@ -7,9 +7,9 @@ const restoredWaitMs = 5_000;
 export const forcedAgainWaitMs = 15_000;
 export const peerPollMs = 500;
 
-/** Whether the member has ignored the flag, and has yet to show that it can do without it. */
+/** Whether the member has ignored the flag, and has yet to show that it can do without it. A sole voter needs no peer. */
 export const mayNeedForce = ({ data, isReady }: Serving): boolean =>
-  data?.ignoredForce !== undefined && !isReady;
+  data?.ignoredForce !== undefined && !data.isSoleVoter && !isReady;
 
 /** Returns undefined while a peer responds, or may still do so. */
 export function decideIgnoredForce(member: Serving, nowMs: number): Step | undefined {
@@ -20,6 +20,9 @@ export function decideIgnoredForce(member: Serving, nowMs: number): Step | undef
     return silentMs >= restoredWaitMs ? { action: "force" } : undefined;
   }
 
+  // An exit before the witness may vote would repeat at every start, and so prevent the takeover.
+  const waitMs = forcedAgainWaitMs + (member.data!.witnessDelayMs ?? 0);
+
   // The peers may have writes that this member lacks, so only an operator can remove them again.
-  return silentMs >= forcedAgainWaitMs ? { action: "reject force" } : undefined;
+  return silentMs >= waitMs ? { action: "reject force" } : undefined;
 }

@@ -48,6 +48,7 @@ import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.t
 import { replayAll } from "./replay.ts";
 import { ownClaim } from "./witness/claims.ts";
 import { retireRecord } from "./witness/register.ts";
+import { startWaitMs } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
@@ -105,6 +106,8 @@ export interface VoterData {
   /** Whether no peer can supply writes that the data lacks. A forced start removes all peers. */
   readonly isSoleVoter: boolean;
   readonly hasWitness: boolean;
+  /** How long after its start the member waits for its peer before the witness may vote. Undefined without a witness. */
+  readonly witnessDelayMs?: number | undefined;
 }
 
 export interface BackupCheck extends BreakOptions {
@@ -221,6 +224,7 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
 
   const { last, revisionMax: revision } = local;
   const memberNames = cluster.members().map(({ name }) => name);
+  const hasWitness = cluster.witnessId !== undefined;
   const data = {
     ...last,
     revision,
@@ -230,7 +234,8 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
     isForced,
     ignoredForce: options.ignoresForce ? ignoredForceOf(loaded) : undefined,
     isSoleVoter: isForced || voters.size === 1,
-    hasWitness: cluster.witnessId !== undefined,
+    hasWitness,
+    witnessDelayMs: hasWitness ? startWaitMs(options.settings) : undefined,
   };
   return (await options.checkBackup?.(data)) ?? {};
 }

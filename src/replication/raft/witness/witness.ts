@@ -11,7 +11,7 @@ import type { EmptyTail } from "../../../raft/witness.ts";
 import { witnessError } from "../../../state/membership/cluster.ts";
 import { formatId, type Member, parseMemberId } from "../../../state/membership/member.ts";
 import { electionTimeoutMs } from "../../log.ts";
-import type { RaftPeers } from "../options.ts";
+import type { RaftPeers, RaftSettings } from "../options.ts";
 import { Claims, type ClaimsOptions, precedes, predates } from "./claims.ts";
 import { ballotOf, finalTerm, retireRecord, timeoutMs, WitnessRegister } from "./register.ts";
 import type { Claim, WitnessControl, WitnessRecord, WitnessStatus } from "./store.ts";
@@ -23,8 +23,8 @@ const retryMaxMs = 300_000;
 /** Each election that finds the store failing delays the next request by this much more, up to the limit. */
 const voteDelayStepMs = 100;
 const voteDelayMaxMs = 30_000;
-/** Election timeouts for which a member that has just started waits for its peer. */
-const startTimeouts = 10;
+/** How long a member that has just started waits for its peer. */
+export const startWaitMs = (settings: RaftSettings): number => 10 * electionTimeoutMs(settings);
 /** Between two identical log messages. */
 const logIntervalMs = 60_000;
 /** Between two reports of a split brain. */
@@ -84,7 +84,7 @@ export class Witness implements WitnessControl {
     this.#options = options;
     this.claims = new Claims(options);
     this.#register = options.witnessStore && new WitnessRegister(options.witnessStore, options);
-    this.#startEndMs = options.clock.monotonicMs() + startTimeouts * electionTimeoutMs(options.settings);
+    this.#startEndMs = options.clock.monotonicMs() + startWaitMs(options.settings);
   }
 
   get status(): WitnessStatus {
