@@ -248,6 +248,22 @@ describe("a restore with --config-file", () => {
     }
   });
 
+  it("warns of a force-new-cluster that would split the restored members", { timeout }, async () => {
+    const file = join(root, "forced.yml");
+    const settings = {
+      name: "a",
+      "data-dir": join(root, "forced"),
+      "initial-advertise-peer-urls": "http://127.0.0.1:1",
+      "initial-cluster": "a=http://127.0.0.1:1,b=http://127.0.0.1:2",
+      "force-new-cluster": true,
+    };
+    writeFileSync(file, JSON.stringify(settings));
+
+    const { status, text } = await utl(...(await restoreArgs()), "--config-file", file);
+    assert.equal(status, 0, text);
+    assert.match(text, /force-new-cluster is set.*remove the setting/);
+  });
+
   it("takes the backup target from the file, and reports errors in it", async () => {
     const file = join(root, "backup.yml");
     const target = join(dirname(file), "no-backups");

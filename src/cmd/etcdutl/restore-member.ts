@@ -72,11 +72,19 @@ export async function restoreDestinationOf({ flags, output }: CommandCall): Prom
     .split(",")
     .map(parseEtcdUrl);
   const logger = loggerTo(output);
+  const members = await peerUrlsByName({ name, initialCluster, initialAdvertisePeerUrls }, logger);
+  if (config?.forceNewCluster && members.size > 1) {
+    logger.warn(
+      "force-new-cluster is set, so this member forms a cluster by itself if it starts before its peers",
+      { action: `remove the setting from ${path}, unless that is intended` },
+    );
+  }
+
   return {
     name,
     dataDir,
     walDir,
-    initialCluster: await peerUrlsByName({ name, initialCluster, initialAdvertisePeerUrls }, logger),
+    initialCluster: members,
     initialClusterToken: setting("initial-cluster-token", config?.initialClusterToken),
     backupTo,
     backupKeyFile,
