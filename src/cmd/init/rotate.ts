@@ -425,7 +425,7 @@ function stepsAfterEviction(host: HostConfig, { kept, unlisted, keepsQuorum }: E
   steps.push(
     needsForcedStart
       ? `There is no quorum: ${forcedStart}, and then remove that line.`
-      : `The members complete the eviction by themselves: "etclite ctl status" then no longer lists the evicted host. If no leader is elected, see "Permanent quorum loss" in docs/operations/disaster-recovery.md.`,
+      : `The members complete the eviction by themselves: "etclite ctl status" then no longer lists the evicted host, unless that has not started since a restore: then use "etclite ctl member remove". If no leader is elected, see "Permanent quorum loss" in docs/operations/disaster-recovery.md.`,
     'Restart each client with new files from "etclite utl cert USER --out DIR", including ca.crt.',
     'To replace the evicted host, run "etclite join --name NAME --start" with this token on a new one.',
     "Review the users, the roles and the data, and change all passwords and the secrets that are stored as values.",
