@@ -22,16 +22,7 @@ import { Ledger } from "./ledger.ts";
 import { type Restore, restoreInto } from "./restore.ts";
 import { type Request, requestOf, Site, type SiteOptions } from "./site.ts";
 
-const commands = [
-  "revoke",
-  "rotate",
-  "evict",
-  "replace",
-  "back up",
-  "restore",
-  "rebuild",
-  "force",
-] as const;
+const commands = ["revoke", "rotate", "evict", "replace", "back up", "restore", "rebuild", "force"] as const;
 export type Command = (typeof commands)[number];
 
 export interface OperatorOptions extends SiteOptions {
