@@ -9,7 +9,12 @@ import { repository } from "../../framework/paths.ts";
  */
 export const runtimeDependent: readonly string[] = [
   // The adapters, and the built-in functions that differ.
-  "src/lib/",
+  "src/lib/base64",
+  "src/lib/binary-key",
+  "src/lib/crc32c",
+  "src/lib/io-aware-timer",
+  "src/lib/iteration-",
+  "src/lib/runtime/",
 
   // Sockets, TLS and HTTP.
   "src/api/http/",
@@ -17,7 +22,13 @@ export const runtimeDependent: readonly string[] = [
   "src/backup/s3/",
   "src/client/",
   "src/cmd/proxy/",
-  "src/transport/",
+  "src/transport/admission/backpressure",
+  "src/transport/grpc-server/",
+  "src/transport/http",
+  "src/transport/idle-connections",
+  "src/transport/listen/",
+  "src/transport/rpc-server",
+  "src/transport/tls/",
   "test/integration/client/tls",
   "test/integration/processes/concurrent-load",
   "test/integration/processes/tls-callers",
