@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 import dnsPacket, { type Answer, type Packet } from "dns-packet";
+import { FakeClock } from "../testing/fake-clock.ts";
 import type { DnsServer } from "./resolver-files.ts";
 import { StubResolver } from "./stub-resolver.ts";
 
@@ -70,8 +71,8 @@ const serving =
     return [{ answers: [{ name, type, ttl: 600, data } as Answer] }];
   };
 
-const resolverFor = (servers: DnsServer[], files: Record<string, string> = {}) =>
-  new StubResolver({ servers, read: async (name) => files[name] ?? "" });
+const resolverFor = (servers: DnsServer[], files: Record<string, string> = {}, clock = new FakeClock()) =>
+  new StubResolver({ servers, clock, read: async (name) => files[name] ?? "" });
 
 describe("StubResolver", () => {
   it("keeps no address, name or missing name", async (t) => {
@@ -162,6 +163,31 @@ describe("StubResolver", () => {
       { answers: answers("10.0.0.1") },
     ]);
     assert.deepEqual(await resolverFor([server]).addressesOf("n."), ["10.0.0.1"]);
+  });
+
+  it("finds a new name while an earlier query for it is still pending", async (t) => {
+    const zone: Record<string, string> = {};
+    const received = Promise.withResolvers<void>();
+    const released = Promise.withResolvers<void>();
+    const server = await startServer(t, async (question) => {
+      const responses = serving(zone)(question);
+      if (zone["n A"] !== undefined) return responses;
+
+      if (server.questions.length === 2) received.resolve();
+      await released.promise;
+      return responses;
+    });
+
+    const clock = new FakeClock();
+    const resolver = resolverFor([server], { "resolv.conf": "options timeout:60" }, clock);
+    const first = assert.rejects(resolver.addressesOf("n."), /no such host/);
+    await received.promise;
+    zone["n A"] = "10.0.0.1";
+    await clock.advance(500);
+    assert.deepEqual(await resolver.addressesOf("n."), ["10.0.0.1"]);
+
+    released.resolve();
+    await first;
   });
 
   it("shares pending queries, and blocks no file I/O while the server is silent", async (t) => {

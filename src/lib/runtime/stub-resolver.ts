@@ -9,6 +9,7 @@
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import type { Answer, SrvAnswer, StringAnswer } from "dns-packet";
+import type { Clock } from "../clock.ts";
 import type { RecordType } from "./dns-query.ts";
 import { LookupError } from "./lookup-error.ts";
 import {
@@ -21,15 +22,28 @@ import {
   reverseName,
   searchList,
 } from "./resolver-files.ts";
+import { systemClock } from "./system-clock.ts";
 
 export interface StubResolverOptions {
   /** Returns the text of a file in /etc, or "" if it cannot be read. */
   readonly read?: (name: "hosts" | "resolv.conf" | "nsswitch.conf") => Promise<string>;
   /** Replaces the servers in resolv.conf. */
   readonly servers?: readonly DnsServer[];
+  readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
 const readSystemFile = (name: string): Promise<string> => readFile(`/etc/${name}`, "utf8").catch(() => "");
+
+/**
+ * A lookup shares a search for at most this long. A server can take seconds to give up on a missing name, as Docker's does when its
+ * upstream is silent, and would meanwhile resolve the name at once for a new query.
+ */
+const shareMsMax = 500;
+
+interface Search {
+  readonly startedMs: number;
+  readonly result: Promise<readonly Answer[]>;
+}
 
 /** The records for one name and type, or the reason why there are none. */
 type Outcome = readonly Answer[] | LookupError;
@@ -37,12 +51,14 @@ type Outcome = readonly Answer[] | LookupError;
 /** Each method returns at least one result, or throws LookupError. */
 export class StubResolver {
   readonly #read: NonNullable<StubResolverOptions["read"]>;
+  readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #servers: StubResolverOptions["servers"];
   /** The searches in progress, which concurrent lookups of the same name share. */
-  readonly #searches = new Map<string, Promise<readonly Answer[]>>();
+  readonly #searches = new Map<string, Search>();
   #queryCount = 0;
 
-  constructor({ read = readSystemFile, servers }: StubResolverOptions = {}) {
+  constructor({ read = readSystemFile, servers, clock = systemClock }: StubResolverOptions = {}) {
+    this.#clock = clock;
     this.#read = read;
     this.#servers = servers;
   }
@@ -89,12 +105,15 @@ export class StubResolver {
 
   #share(name: string, types: readonly RecordType[]): Promise<readonly Answer[]> {
     const key = `${name} ${types}`;
-    let search = this.#searches.get(key);
-    if (search === undefined) {
-      search = this.#search(name, types).finally(() => this.#searches.delete(key));
-      this.#searches.set(key, search);
-    }
-    return search;
+    const startedMs = this.#clock.monotonicMs();
+    const running = this.#searches.get(key);
+    if (running !== undefined && startedMs - running.startedMs < shareMsMax) return running.result;
+
+    const result: Search["result"] = this.#search(name, types).finally(() => {
+      if (this.#searches.get(key)?.result === result) this.#searches.delete(key);
+    });
+    this.#searches.set(key, { startedMs, result });
+    return result;
   }
 
   /** Returns the records of the first name in the search list that has any. */
