@@ -5,7 +5,7 @@
  * It is a regular file, because entry points test for that file, and remove a member that lacks it from the cluster.
  */
 import { stat } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
@@ -56,6 +56,29 @@ export async function isEtcdMember(member: string, hasOwnData = false): Promise<
 }
 
 const isDirectory = async (path: string): Promise<boolean> => (await stat(path)).isDirectory();
+
+/**
+ * A copy of `member/snap/db` restores an etcd member, so someone may expect the same of the guard file. Call this before `member` is
+ * locked: a server creates the lock file before the guard, so the guard is never alone in a directory that etclite has used.
+ * @throws Error if `member` has the guard file and nothing else.
+ */
+export async function rejectLoneGuard(member: string): Promise<void> {
+  const hasOnly = async (dir: string, path: string) => {
+    const found = await nodeDisk.list(dir).catch((): string[] => []);
+    return found.length === 1 && found[0] === basename(path);
+  };
+  const path = databaseIn(member);
+  const isAlone = (await hasOnly(member, snapDirIn(member))) && (await hasOnly(snapDirIn(member), path));
+  if (!isAlone) return;
+
+  const head = await readHead(path, guardTitle.length).catch(() => undefined);
+  if (new TextDecoder().decode(head) !== guardTitle) return;
+
+  throw new Error(
+    `${path} is a copy of etclite's placeholder, which contains no data: restore a snapshot from \`etcdctl snapshot save\`, ` +
+      `or copy the complete data directory. To start with an empty store, delete ${path}`,
+  );
+}
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
 export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;

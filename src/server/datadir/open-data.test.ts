@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -92,6 +93,16 @@ describe("a data directory", () => {
       assert.equal(await openWithWal(dir, walDir), false);
     });
   }
+
+  it("that has only a copy of the guard file is rejected until that is deleted", async () => {
+    const [original, copy] = [join(root, "copied-from"), join(root, "copied-to")];
+    await openWithWal(original);
+    cpSync(guardPath(original), guardPath(copy));
+    for (const _ of ["first start", "restart"]) await assert.rejects(open(copy), /contains no data.*delete/);
+
+    rmSync(guardPath(copy));
+    assert.equal(await openWithWal(copy), true);
+  });
 
   it("never takes etcd's WAL for its own", async () => {
     const dir = await createEtcdDir(join(root, "beside"));

@@ -25,7 +25,7 @@ import type { WalOptions } from "../../storage/wal/wal.ts";
 import { checkFormat } from "./check-format.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { rejectLoneGuard, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, mountableDirsOf, names } from "./layout.ts";
@@ -251,6 +251,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
+  await rejectLoneGuard(member);
 
   const lock = await lockDir(member);
   let walLock: DirLock | undefined;
