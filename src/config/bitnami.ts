@@ -55,7 +55,7 @@ export function defaultMismatches(config: Config, exists: (path: string) => bool
     mismatches.push({
       subject: "data-dir",
       text: `keeps its data in ${config.dataDir}, and not on the volume at ${volumeDir} as Bitnami's image does`,
-      remedy: `set ETCD_DATA_DIR=${volumeDir}/data; move any data that you want to keep there first`,
+      remedy: `set ETCD_DATA_DIR=${volumeDir}/data, where any data from Bitnami's image is; keys written here do not move with it`,
     });
   }
 
