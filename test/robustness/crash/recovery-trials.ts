@@ -275,7 +275,7 @@ async function continuesAfterLoss(copies: Copies, member: ClusterMember): Promis
   applyFaults(member, "short", "intact");
   await copies.cluster.startMember(member, "new", settings);
   await member.server!.logged(/any writes after revision 21 are lost/);
-  await member.server!.logged(/the backup has writes that .* lacks.*--backup-on-empty=ignore/);
+  await member.server!.logged(/the backup has writes that .* lacks.*utl keep-data/);
   await member.kill();
   assert.equal(await tryStart(copies, member, { ...settings, "backup-on-empty": "ignore" }), all);
   const revision = await writeAndStop("later");
