@@ -159,7 +159,7 @@ async function openLocked(
           whenFull: (error) => diskMonitor.whenFull(error),
         };
         await lockWal();
-        await markAsMember(memberDir);
+        if (paths.log !== walDirIn(memberDir)) await markAsMember(memberDir);
         const opened = await whileWorking(logger, "reading the WAL", () => openWal(walOptions, from));
         await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
           await opened.wal.close();
@@ -260,8 +260,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     lock.release();
   };
   const lockWal = async (log: string) => {
+    if (walLock !== undefined) return;
+
     await nodeDisk.makeDir(log);
-    walLock ??= await lockWalDir(log, member);
+    walLock = await lockWalDir(log, member);
   };
 
   try {
