@@ -130,9 +130,9 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# What an empty member does; ignore also keeps stale data. Default: restore with 'auto', wait for a single member,
-# else ignore. (etclite only)
-backup-on-empty: 'default'
+# What a member does about missing or corrupt data: automatic restores it, manual waits for an operator, off acts as
+# etcd does. (etclite only)
+recovery: 'default'
 
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)
 backup-delay: '10s'
@@ -164,10 +164,6 @@ initial-cluster: 'default=http://localhost:2380'
 # 'new' bootstraps a cluster and 'existing' joins one; both are ignored once the member has data. 'auto' decides at
 # each start.
 initial-cluster-state: 'new'
-
-# With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is
-# quarantined. (etclite only)
-replace-corrupt-data: true
 
 # Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being
 # confused.

@@ -136,7 +136,6 @@ const raftOnly: readonly FieldName[] = [
   "initialClusterState",
   "initialClusterToken",
   "initialElectionTickAdvance",
-  "replaceCorruptData",
   "strictReconfigCheck",
   "preVote",
   "maxLearners",

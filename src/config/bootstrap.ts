@@ -40,15 +40,14 @@ export function parseInitialCluster(text: string): InitialCluster {
 }
 
 /**
- * What a member without data does about an existing backup. Several members with `new` bootstrap without agreeing first, so none of
- * them could restore for all.
+ * Whether a member without data can act for its whole cluster. Several members with `new` bootstrap without agreeing first, so none of
+ * them could restore a backup, or wait for one, for all.
  */
-export function backupOnEmptyOf(settings: Settings): "restore" | "wait" | "ignore" {
-  const { backupOnEmpty: value, initialClusterState: state } = settings;
-  if (settings.backupTo === "" || settings.sharedLog !== "" || state === "existing") return "ignore";
-  if (state === "auto") return value === "default" ? "restore" : value;
-  if (!listsOneMember(settings)) return "ignore";
-  return value === "default" ? "wait" : value;
+export function bootstrapsForCluster(settings: Settings): boolean {
+  const { initialClusterState: state, sharedLog } = settings;
+  if (sharedLog !== "" || state === "existing") return false;
+
+  return state === "auto" || listsOneMember(settings);
 }
 
 /** Whether `--initial-cluster` names exactly one member. False with discovery. */

@@ -5,7 +5,7 @@
 import { formatGoDuration, parseGoDuration } from "../lib/go-duration.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
-import { backupOnEmptyOf } from "./bootstrap.ts";
+import { bootstrapsForCluster } from "./bootstrap.ts";
 import { checkUrls } from "./check-urls.ts";
 import { cipherSuites } from "./cipher-suites.ts";
 import {
@@ -241,6 +241,25 @@ function checkGates({ featureGates }: Settings, warn: Warn): void {
   }
 }
 
+/** Returns why the member could not do what `--recovery` promises. */
+function unmetByRecovery(settings: Settings): string | undefined {
+  const { recovery, initialClusterState: state } = settings;
+  if (recovery === "default") return undefined;
+  if (settings.sharedLog !== "") return "cannot be combined with --shared-log, whose members always rejoin";
+
+  // A joining member often has a copy of the first member's settings.
+  if (recovery === "off" || state === "existing") return undefined;
+
+  const hasBackup = settings.backupTo !== "";
+  if (hasBackup && !bootstrapsForCluster(settings)) {
+    return "requires a single member or --initial-cluster-state=auto";
+  }
+
+  const hasSource = hasBackup || state === "auto";
+  if (recovery === "automatic" && !hasSource) return "requires --backup-to or --initial-cluster-state=auto";
+  return undefined;
+}
+
 function checkBackup(settings: Settings): void {
   const configError = (message: string, ...fields: FieldName[]) =>
     new ConfigError(message, { settings: fields });
@@ -251,14 +270,12 @@ function checkBackup(settings: Settings): void {
       "storageBackend",
     );
   }
-  const { backupOnEmpty } = settings;
-  const isJoining = settings.initialClusterState === "existing" && settings.sharedLog === "";
-  if (backupOnEmpty !== "default" && backupOnEmpty !== backupOnEmptyOf(settings) && !isJoining) {
-    throw configError(
-      `--backup-on-empty=${backupOnEmpty} requires --backup-to, no --shared-log, and a single member or --initial-cluster-state=auto`,
-      "backupOnEmpty",
-    );
+
+  const unmet = unmetByRecovery(settings);
+  if (unmet !== undefined) {
+    throw configError(`--recovery=${settings.recovery} ${unmet}`, "recovery", "initialClusterState");
   }
+
   const intervals = ["backupDelayMs", "backupSnapshotIntervalMs", "backupRetentionMs"] as const;
   const negative = intervals.find((field) => settings[field] < 0);
   if (negative !== undefined) {

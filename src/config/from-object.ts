@@ -3,6 +3,7 @@ import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
+import { formerSettingMessage } from "./former-settings.ts";
 import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
@@ -27,6 +28,14 @@ function withoutUnit(kind: Kind, plain: unknown): unknown {
   return quantity === undefined ? plain : Number(quantity);
 }
 
+function unknownFieldMessage(name: string, names: readonly string[]): string {
+  const former = formerSettingMessage(name, `"${name}"`);
+  if (former !== undefined) return former;
+
+  const near = nearMiss(name, names);
+  return `unknown setting "${name}"${near ? `; did you mean "${near}"?` : ""}`;
+}
+
 /**
  * Builds a `Config` from an object.
  * @throws ConfigError that names the invalid field.
@@ -38,10 +47,7 @@ export function configFromObject(input: SettingsInput, notices: Notice[] = []): 
   for (const [name, plain] of Object.entries(input)) {
     if (plain === undefined) continue;
     const field = names.find((known) => known === name);
-    if (!field) {
-      const near = nearMiss(name, names);
-      throw new ConfigError(`unknown setting "${name}"${near ? `; did you mean "${near}"?` : ""}`);
-    }
+    if (!field) throw new ConfigError(unknownFieldMessage(name, names));
     try {
       values.set(field, finishValue(options[field].kind, withoutUnit(options[field].kind, plain)));
     } catch (cause) {

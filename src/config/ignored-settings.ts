@@ -142,6 +142,7 @@ const tuningFields: readonly FieldName[] = [
 ];
 
 const backupTuningFields: readonly FieldName[] = [
+  "recovery",
   "backupDelayMs",
   "backupSnapshotIntervalMs",
   "backupRetentionMs",

@@ -63,7 +63,7 @@ const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   enableLogRotation: { logOutputs: ["a.log"] },
   rootPasswordFile: { enableAuthorization: true },
   sharedLogPasswordFile: { sharedLog: "postgres://db/etcd" },
-  backupOnEmpty: { backupTo: "backups" },
+  recovery: { backupTo: "backups" },
   witnessCacert: { witness: "https://a:1/w" },
   witnessCert: { witness: "https://a:1/w", witnessKey: "k" },
   witnessKey: { witness: "https://a:1/w", witnessCert: "c" },

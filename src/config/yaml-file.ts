@@ -19,6 +19,7 @@ import {
   type UnusedSetting,
 } from "./config.ts";
 import { hasCredentials } from "./credentials.ts";
+import { formerSettingMessage } from "./former-settings.ts";
 import {
   intendedFlag,
   invalidValueMessage,
@@ -235,6 +236,12 @@ class SettingsReader {
 
     // Lines from an environment file are often pasted with their prefix.
     const name = key.toLowerCase().replace(/^etcd[-_]/, "");
+    const former = formerSettingMessage(name, `"${key}"`);
+    if (former !== undefined) {
+      this.addError(at, former);
+      return;
+    }
+
     const setting = unusedSetting(name, unusedValue(value));
     if (adviceFor(setting.name)) {
       if (unusedValue(value) !== "") this.#ignore(at, removedMessage(`"${key}"`, setting.name), setting);
@@ -300,6 +307,9 @@ function describeFailure(cause: unknown, flag: string, kind: Kind, value: YamlNo
 function plainValue(kind: Kind, node: YamlNode): Plain {
   if (node.kind === "list" && takesList(kind)) return node.items.map(textOf);
   if (node.kind !== "scalar") throw new Mismatch(node);
+
+  // YAML 1.1 would read the choice `off` as a boolean.
+  if (kind.type === "choice" && kind.of.includes(node.text)) return node.text;
 
   const value = plainScalar(kind, scalarValue(node));
   if (value === undefined) throw new Mismatch(node);

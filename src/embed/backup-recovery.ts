@@ -76,7 +76,7 @@ export class BackupRecovery {
 
   checkTarget(): Promise<Supervised<RestoreFailure>> {
     const reason =
-      "the data directory is empty and the target has a backup: to restore it, set backup-on-empty to restore";
+      "the data directory is empty and the target has a backup: to restore it, set recovery to automatic";
     return this.#unlessTargetIsEmpty(async () => ({ reason, bytes: 0 }));
   }
 
@@ -181,11 +181,11 @@ export class BackupRecovery {
   }
 
   async #isEmpty(target: BackupTarget): Promise<boolean> {
-    const { backupOnEmpty, backupTo } = this.#environment.config;
+    const { recovery, backupTo } = this.#environment.config;
     const isDirectory = !backupTo.includes("://");
     if (isDirectory) await requireDisks([backupTo]);
 
-    const mustExist = isDirectory && backupOnEmpty !== "default";
+    const mustExist = isDirectory && recovery !== "default";
     if (mustExist && !(await exists(backupTo))) {
       throw new Error(`${backupTo} does not exist: mount its file system, or create it for a new cluster`);
     }

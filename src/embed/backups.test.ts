@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
-import { loadInvalid } from "../config/testing/load.ts";
+import { loadInvalid, loadYaml } from "../config/testing/load.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
@@ -17,16 +17,19 @@ describe("--backup-to", () => {
     for (const [args, input] of wrong) assert.equal((await loadInvalid({ args })).error, input);
   });
 
-  it("rejects --backup-on-empty where no member could act for the cluster", async () => {
+  it("rejects a --recovery that the member could not carry out", async () => {
     const several = "--initial-cluster=default=http://localhost:2380,b=http://localhost:2381";
-    for (const flags of [
-      [],
-      ["--backup-to=b", several],
-      ["--backup-to=b", "--shared-log=postgres://db/etcd"],
-    ]) {
-      const { error } = await loadInvalid({ args: ["--backup-on-empty=wait", ...flags] });
-      assert.match(String(error), /^--backup-on-empty=wait requires --backup-to/);
-    }
+    const cases = [
+      [["--recovery=automatic"], /requires --backup-to or/],
+      [["--recovery=automatic", "--backup-to=b", several], /requires a single member or/],
+      [["--recovery=manual", "--backup-to=b", several], /requires a single member or/],
+      [["--recovery=manual", "--shared-log=postgres://db/etcd"], /cannot be combined with --shared-log/],
+    ] as const;
+    for (const [args, expected] of cases) assert.match((await loadInvalid({ args })).error, expected);
+  });
+
+  it("reads recovery: off as a word, although it is a boolean in YAML 1.1", async () => {
+    assert.equal((await loadYaml("recovery: off")).config.recovery, "off");
   });
 
   it("detects a target inside the data directory", () => {

@@ -251,7 +251,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
     if (data === "empty") {
       const problem = `the data directory is empty, and ${this.#config.backupTo} has a backup or is unreachable`;
-      const remedy = 'set backupOnEmpty to "restore" or "ignore", or pass a signal to keep trying';
+      const remedy = 'set recovery to "automatic" or "off", or pass a signal to keep trying';
       return new Error(`${problem}: ${remedy} (${reason})`);
     }
 

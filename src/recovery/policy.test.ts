@@ -7,10 +7,10 @@ const policyFor = (settings: object) => policyOf({ ...configFromObject({}), ...s
 const single = { backupTo: "backups", initialCluster: "a=http://a:2380" };
 const several = { backupTo: "backups", initialCluster: "a=http://a:2380,b=http://b:2380" };
 const auto = { initialClusterState: "auto" };
-const restore = { backupOnEmpty: "restore" };
+const automatic = { recovery: "automatic" };
 
 describe("policyOf", () => {
-  it("keeps stale data only with an explicit ignore", () => {
+  it("keeps stale data only with recovery off", () => {
     const expected = {
       onEmpty: "ignore",
       onStale: "wait",
@@ -19,19 +19,21 @@ describe("policyOf", () => {
       mayWait: true,
     };
     assert.deepEqual(policyFor(several), expected);
-    assert.deepEqual(policyFor({ ...several, backupOnEmpty: "ignore" }), { ...expected, onStale: "keep" });
+    assert.deepEqual(policyFor({ ...several, recovery: "off" }), { ...expected, onStale: "keep" });
   });
 
-  it("heals only a single member with an explicit restore, and otherwise rejoins if it can", () => {
+  it("heals only a single member with automatic recovery, and otherwise rejoins if it can", () => {
     const cases = [
-      [{ ...single, ...restore }, "heal"],
-      [{ ...single, ...restore, ...auto }, "heal"],
-      [{ ...single, ...restore, replaceCorruptData: false }, "none"],
-      [{ ...single, ...restore, initialClusterState: "existing" }, "none"],
+      [{ ...single, ...automatic }, "heal"],
+      [{ ...single, ...automatic, ...auto }, "heal"],
+      [{ ...single, recovery: "manual" }, "none"],
+      [{ ...single, ...automatic, ...auto, backupTo: "" }, "rejoin"],
+      [{ ...single, ...automatic, initialClusterState: "existing" }, "none"],
       [{ ...single, ...auto }, "rejoin"],
-      [{ ...several, ...restore, ...auto }, "rejoin"],
-      [{ ...several, ...auto, replaceCorruptData: false }, "none"],
-      [{ sharedLog: "postgres://db", replaceCorruptData: false }, "rejoin"],
+      [{ ...several, ...automatic, ...auto }, "rejoin"],
+      [{ ...several, ...auto, recovery: "manual" }, "none"],
+      [{ ...several, ...auto, recovery: "off" }, "none"],
+      [{ sharedLog: "postgres://db" }, "rejoin"],
     ] as const;
     for (const [settings, expected] of cases)
       assert.equal(policyFor(settings).onUnusable, expected, JSON.stringify(settings));

@@ -1,25 +1,36 @@
-/** Derives the recovery policy from a member's settings. */
-import { backupOnEmptyOf, listsOneMember } from "../config/bootstrap.ts";
+/** Derives the recovery policy from a member's settings. docs/reference/recovery.md shows the results. */
+import { bootstrapsForCluster, listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Policy } from "./facts.ts";
 
 export function policyOf(config: Config): Policy {
   return {
-    onEmpty: backupOnEmptyOf(config),
-    // Several members with `new` ignore a backup by default when they are empty, but not when they are stale.
-    onStale: config.backupOnEmpty === "ignore" ? "keep" : "wait",
+    onEmpty: onEmptyOf(config),
+    onStale: config.recovery === "off" ? "keep" : "wait",
     onUnusable: onUnusableOf(config),
     asksPeers: config.initialClusterState === "auto" && config.sharedLog === "",
     mayWait: true,
   };
 }
 
+/** Whether the member may fetch a copy of its data from the backup or its peers, without an operator. */
+function mayFetchData({ recovery, initialClusterState }: Config): boolean {
+  return recovery === "automatic" || (recovery === "default" && initialClusterState === "auto");
+}
+
+function onEmptyOf(config: Config): Policy["onEmpty"] {
+  const usesBackup = config.backupTo !== "" && config.recovery !== "off" && bootstrapsForCluster(config);
+  if (!usesBackup) return "ignore";
+
+  return mayFetchData(config) ? "restore" : "wait";
+}
+
 function onUnusableOf(config: Config): Policy["onUnusable"] {
   if (config.sharedLog !== "") return "rejoin";
-  if (!config.replaceCorruptData) return "none";
 
-  const restoresExplicitly = config.backupOnEmpty === "restore" && backupOnEmptyOf(config) === "restore";
-  if (restoresExplicitly && listsOneMember(config)) return "heal";
+  // A single member that heals itself may lose its last writes, so that is never the default.
+  const isSingleWithBackup = listsOneMember(config) && onEmptyOf(config) === "restore";
+  if (config.recovery === "automatic" && isSingleWithBackup) return "heal";
 
-  return config.initialClusterState === "auto" ? "rejoin" : "none";
+  return config.initialClusterState === "auto" && mayFetchData(config) ? "rejoin" : "none";
 }

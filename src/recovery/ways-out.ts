@@ -13,7 +13,7 @@ export function waysOutOfEmpty(config: Config): WaysOut {
   const command = restoreCommand(config, ownCluster(config));
   const action =
     `a restart retries at once; to restore by hand, run \`${command}\` with any flag that the error names; ` +
-    "to start empty, set --backup-on-empty=ignore once";
+    "to start empty, set --recovery=off once";
   return { action };
 }
 

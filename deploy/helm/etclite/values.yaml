@@ -79,8 +79,8 @@ backup:
   snapshotInterval: ""
   # How long recovery points are kept. Defaults to 168h.
   retention: ""
-  # What members do if all volumes are empty and the target has a backup: restore, wait or ignore. Defaults to restore.
-  onEmpty: ""
+  # What members do about missing or corrupt data: automatic, manual or off. By default they restore the backup and rejoin their peers.
+  recovery: ""
   s3:
     # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty to use the role of the service account.
     credentialsSecret: ""

@@ -13,11 +13,11 @@ export const backupOptions = {
     isExtension: true,
     help: "File of age identities (see `etclite utl keygen`). The first encrypts the backup, and all of them decrypt it.",
   }),
-  /** `backupOnEmptyOf` resolves "default". */
-  backupOnEmpty: choice("backup-on-empty", ["default", "restore", "wait", "ignore"], {
+  /** `policyOf` in recovery/policy.ts derives what each value permits. */
+  recovery: choice("recovery", ["default", "automatic", "manual", "off"], {
     default: "default",
     isExtension: true,
-    help: "What an empty member does; ignore also keeps stale data. Default: restore with 'auto', wait for a single member, else ignore.",
+    help: "What a member does about missing or corrupt data: automatic restores it, manual waits for an operator, off acts as etcd does.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,

@@ -28,11 +28,6 @@ export const clusteringOptions = {
     default: "new",
     help: "'new' bootstraps a cluster and 'existing' joins one; both are ignored once the member has data. 'auto' decides at each start.",
   }),
-  replaceCorruptData: bool("replace-corrupt-data", {
-    default: true,
-    isExtension: true,
-    help: "With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is quarantined.",
-  }),
   initialClusterToken: text("initial-cluster-token", {
     default: "etcd-cluster",
     help: "Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being confused.",

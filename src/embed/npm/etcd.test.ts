@@ -142,9 +142,9 @@ describe("the library", () => {
       backup.timeline({}, "snapshot 1");
       for (const [name, bytes] of backup.target.files) await target.create(name, [bytes], bytes.length);
       const starting = Etcd.start({ dataDir: join(dir, "data"), backupTo: target.location });
-      await assert.rejects(starting, /has a backup or is unreachable: set backupOnEmpty/);
+      await assert.rejects(starting, /has a backup or is unreachable: set recovery/);
 
-      const missing = { backupTo: join(dir, "missing"), backupOnEmpty: "restore" } as const;
+      const missing = { backupTo: join(dir, "missing"), recovery: "automatic" } as const;
       const restoring = Etcd.start({ dataDir: join(dir, "data"), ...missing });
       await assert.rejects(restoring, /cannot be restored: .*missing does not exist/);
     } finally {

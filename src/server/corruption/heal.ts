@@ -1,5 +1,5 @@
 /**
- * Self-healing when members' data differs (`--replace-corrupt-data`). A member that disagrees with the
+ * Self-healing when members' data differs (see `--recovery`). A member that disagrees with the
  * majority replaces its data with a copy of theirs. Once all members agree, the leader disarms the CORRUPT
  * alarm, which blocks all writes.
  */

@@ -1,4 +1,4 @@
-/** Executes the failure table of docs/operations/disaster-recovery.md, row by row, and the three values of `--backup-on-empty`. */
+/** Executes the failure table of docs/operations/disaster-recovery.md, row by row, and the three values of `--recovery`. */
 
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -25,7 +25,7 @@ class Site {
   readonly binary: string;
   readonly dir: string;
   readonly #metricsPorts: readonly number[];
-  settings: Settings = { "initial-cluster-state": "auto", "backup-on-empty": "restore" };
+  settings: Settings = { "initial-cluster-state": "auto", recovery: "automatic" };
   /** The revision of the last write that is in the backup. */
   revision = 0;
 
@@ -187,14 +187,14 @@ const failures: Readonly<Record<string, Row>> = {
     async run(site) {
       const { tip } = (await site.catalog()).histories[0]!;
       await site.loseDisks();
-      site.settings = { ...site.settings, "backup-on-empty": "ignore" };
+      site.settings = { ...site.settings, recovery: "off" };
       await site.start();
       await site.first.ready();
       assert.equal(await site.first.client.get("key"), undefined);
       await site.first.client.put("other", "");
       await site.write("two");
       await site.loseDisks();
-      site.settings = { ...site.settings, "backup-on-empty": "restore" };
+      site.settings = { ...site.settings, recovery: "automatic" };
       await site.start();
       await site.waits(/2 separate histories: choose --timeline \S+ .* or --timeline/);
       await site.first.kill();
@@ -344,12 +344,12 @@ const others: Readonly<Record<string, Row>> = {
     async run(site) {
       await site.loseDisks();
       await site.start();
-      await site.waits(/to restore it, set backup-on-empty to restore/);
+      await site.waits(/to restore it, set recovery to automatic/);
       await site.runLoggedCommand();
       await site.serves("one");
       await site.write("two");
       await site.loseDisks();
-      site.settings = { "backup-on-empty": "restore" };
+      site.settings = { recovery: "automatic" };
       await site.start();
       await site.serves("two");
     },
@@ -377,11 +377,11 @@ const others: Readonly<Record<string, Row>> = {
   },
   "three members join a member that was restored by hand": {
     size: 3,
-    settings: { "initial-cluster-state": "auto", "backup-on-empty": "wait" },
+    settings: { "initial-cluster-state": "auto", recovery: "manual" },
     async run(site) {
       await site.loseDisks();
       await site.start();
-      await site.waits(/to restore it, set backup-on-empty to restore/);
+      await site.waits(/to restore it, set recovery to automatic/);
       await site.runLoggedCommand();
       await site.serves("one");
     },

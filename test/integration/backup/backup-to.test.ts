@@ -64,7 +64,7 @@ it("a server keeps its backup up to date across restarts", { timeout: 120_000 },
 
 it("a server that has lost its data directory restores that backup", { timeout: 120_000 }, async () => {
   rmSync(join(dir, "data"), { recursive: true });
-  server = await startFromSource({ dir, flags: [...flags, "--backup-on-empty=restore"] });
+  server = await startFromSource({ dir, flags: [...flags, "--recovery=automatic"] });
   const { rows, revision } = await new TestClient(server.url).readAll(0);
   assert.deepEqual([rows.map(({ key }) => key), revision], [["a", "b", "c"], 1_000_000_000_004]);
 });

@@ -47,7 +47,7 @@ function newSite() {
   const drill = (...flags: string[]) => utl("drill", "--temp-dir", temp, ...flags);
   const configWith = (settings: object = {}) => {
     const path = join(site.dir, "etclite.yml");
-    const base = { "data-dir": site.dataDir, "backup-to": site.backupTo, "backup-on-empty": "restore" };
+    const base = { "data-dir": site.dataDir, "backup-to": site.backupTo, recovery: "automatic" };
     writeFileSync(path, JSON.stringify({ ...base, ...settings }));
     return `--config-file=${path}`;
   };
@@ -99,7 +99,7 @@ describe("utl drill", () => {
 
     const earlier = await drill(configWith(), `--to-revision=${early}`);
     assert.match(earlier, /^keys: 1\n.*\nautomatic restore: would choose revision 4, which was not tested$/m);
-    assert.match(await drill(configWith({ "backup-on-empty": "wait" })), /automatic restore: not enabled/);
+    assert.match(await drill(configWith({ recovery: "manual" })), /automatic restore: not enabled/);
     assert.match(
       await drill(configWith({ "backup-to": "other" }), "--from", site.backupTo),
       /not tested with/,

@@ -21,7 +21,7 @@ async function startEmpty(...extra: string[]): Promise<ServerProcess> {
   await server?.stop();
   rmSync(join(dir, "data"), { recursive: true, force: true });
   const backup = [`--backup-to=${target}`, `--backup-key-file=${keyFile}`, "--backup-delay=300ms"];
-  const flags = [...backup, "--backup-on-empty=restore", "--bcrypt-cost=4", ...extra];
+  const flags = [...backup, "--recovery=automatic", "--bcrypt-cost=4", ...extra];
   server = await ServerProcess.start({ dir, flags, ...sourceCommand() });
   return server;
 }

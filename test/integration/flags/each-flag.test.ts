@@ -42,7 +42,7 @@ const values: Readonly<Record<string, string>> = {
   "storage-backend": "sqlite",
   "memory-limit": "128MiB",
   "backup-to": "@/backup",
-  "backup-on-empty": "ignore",
+  recovery: "off",
   "heartbeat-interval": "50",
   "election-timeout": "2000",
   "quota-backend-bytes": "100000000",

@@ -1,4 +1,4 @@
-/** A single member with `backup-on-empty: restore` repairs unusable data, or replaces it with its own history. */
+/** A single member with `recovery: automatic` repairs unusable data, or replaces it with its own history. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

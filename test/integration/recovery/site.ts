@@ -38,7 +38,7 @@ export class Site {
     return Etcd.start({
       dataDir,
       backupTo,
-      backupOnEmpty: "restore",
+      recovery: "automatic",
       backupDelayMs: 10,
       unsafeNoFsync: true,
       ...options,

@@ -166,7 +166,7 @@ describe("a member whose backup has later writes", () => {
   it("is compared at its next start after it has run without --backup-to", slow, async () => {
     const { site } = await oldImage();
     {
-      await using etcd = await site.start({ backupTo: "", backupOnEmpty: "default" });
+      await using etcd = await site.start({ backupTo: "", recovery: "default" });
       for (const key of ["a", "b", "c", "d", "e"]) await etcd.client.kv.put(key, "");
     }
     assert.match(await refusalOf(site), /accepted writes of its own/);

@@ -27,7 +27,7 @@ interface Earlier {
   readonly snapshot: string;
 }
 
-const noBackup = { backupTo: "", backupOnEmpty: "ignore" } as const;
+const noBackup = { backupTo: "", recovery: "off" } as const;
 
 function restoreSnapshot({ site, snapshot }: Earlier, ...flags: string[]): Promise<string> {
   rmSync(site.dataDir, { recursive: true });
@@ -38,7 +38,7 @@ function restoreSnapshot({ site, snapshot }: Earlier, ...flags: string[]): Promi
 const recoveries: Record<string, (earlier: Earlier) => Promise<EtcdOptions>> = {
   async "an old image that is kept"({ rollBack }) {
     rollBack();
-    return { backupOnEmpty: "ignore" };
+    return { recovery: "off" };
   },
   async "a forced start of an old image"({ rollBack }) {
     rollBack();

@@ -73,10 +73,7 @@ export async function diskBudgetTrials(
       AWS_ACCESS_KEY_ID: "a",
       AWS_SECRET_ACCESS_KEY: "b",
     };
-    hosts[0]!.member.start(
-      flagsFor(hosts, ["--backup-to=s3://bucket/etcd", "--backup-on-empty=ignore"]),
-      env,
-    );
+    hosts[0]!.member.start(flagsFor(hosts, ["--backup-to=s3://bucket/etcd", "--recovery=off"]), env);
     await hosts[0]!.member.ready();
     await overwrite(hosts[0]!, largeValues);
   });

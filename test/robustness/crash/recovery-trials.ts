@@ -277,7 +277,7 @@ async function continuesAfterLoss(copies: Copies, member: ClusterMember): Promis
   await member.server!.logged(/any writes after revision 21 are lost/);
   await member.server!.logged(/the backup has writes that .* lacks.*utl keep-data/);
   await member.kill();
-  assert.equal(await tryStart(copies, member, { ...settings, "backup-on-empty": "ignore" }), all);
+  assert.equal(await tryStart(copies, member, { ...settings, recovery: "off" }), all);
   const revision = await writeAndStop("later");
   assert.ok(revision > lostRevision);
 

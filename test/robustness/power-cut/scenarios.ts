@@ -177,7 +177,7 @@ export const restore: Scenario = async (stage) => {
 /** An empty member restores the backup beside it, uploads a snapshot of the new history, and accepts writes. */
 export const automaticRestore: Scenario = async (stage) => {
   const { binary, guest, workload, timeline } = stage;
-  const flags = (dir: string) => [...backupFlags(dir), "--backup-on-empty=restore"];
+  const flags = (dir: string) => [...backupFlags(dir), "--recovery=automatic"];
   const source = join(stage.dir, "source");
   await withServer(stage, source, backupFlags(source), async ({ url, clientPort }) => {
     workload.connect(url);

@@ -38,7 +38,7 @@ export interface Shape {
   /** Two members have a witness. */
   readonly size: 1 | 2 | 3;
   readonly state: "new" | "auto";
-  /** The value of `backup-on-empty`, if there is a backup. */
+  /** Whether there is a backup; "restore" also sets `recovery: automatic`. */
   readonly backup: "none" | "default" | "restore";
 }
 
@@ -266,7 +266,7 @@ export class Site {
       "election-timeout": 500,
       ...(this.witness && { witness: `${this.witness.url}/witness` }),
       ...(backup !== "none" && { "backup-to": this.backup, "backup-delay": "200ms" }),
-      ...(backup === "restore" && { "backup-on-empty": backup }),
+      ...(backup === "restore" && { recovery: "automatic" }),
     };
   }
 

@@ -61,7 +61,8 @@ ETCD_BACKUP_TO: {{ ternary "" .to $.Values.restore.enabled | quote }}
 ETCD_BACKUP_DELAY: {{ .delay | quote }}
 ETCD_BACKUP_SNAPSHOT_INTERVAL: {{ .snapshotInterval | quote }}
 ETCD_BACKUP_RETENTION: {{ .retention | quote }}
-ETCD_BACKUP_ON_EMPTY: {{ .onEmpty | quote }}
+{{- /* YAML reads an unquoted off as false. */}}
+ETCD_RECOVERY: {{ .recovery | toString | replace "false" "off" | quote }}
 {{- end }}
 AWS_REGION: {{ .s3.region | quote }}
 AWS_ENDPOINT_URL: {{ .s3.endpoint | quote }}

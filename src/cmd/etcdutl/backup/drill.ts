@@ -18,7 +18,6 @@ import { MeteredTarget } from "../../../backup/restore/metered-target.ts";
 import { type Restored, restoreBackup } from "../../../backup/restore/restore-backup.ts";
 import { directoryOf } from "../../../backup/target-identity.ts";
 import { describeWriter } from "../../../backup/timeline-file.ts";
-import { backupOnEmptyOf } from "../../../config/bootstrap.ts";
 import type { Config } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
@@ -26,6 +25,7 @@ import type { Logger } from "../../../lib/logger.ts";
 import { exists } from "../../../lib/runtime/exists.ts";
 import { isWithin, resolveLinks } from "../../../lib/runtime/mounts.ts";
 import { isInMemory, withTemporaryDir } from "../../../lib/runtime/temporary-dir.ts";
+import { policyOf } from "../../../recovery/policy.ts";
 import { tokenDigest } from "../../../replication/raft/auto/protocol.ts";
 import { describeShortage, freeOnDisk } from "../../../server/datadir/copy-space.ts";
 import { type DirReport, inspectDir } from "../../../server/datadir/inspect.ts";
@@ -173,7 +173,7 @@ async function checkAutomaticRestore(drill: Drill, restored: Restored, dataDir: 
   const { config, target, catalog } = drill;
   const untested = (text: string) => ({ text, isProblem: false });
   if (config === undefined) return untested("not tested without --config-file");
-  if (backupOnEmptyOf(config) !== "restore") return untested("not enabled in this configuration");
+  if (policyOf(config).onEmpty !== "restore") return untested("not enabled in this configuration");
 
   const overridesConfig =
     target.location !== config.backupTo || drill.keyFile !== config.backupKeyFile || drill.allowsPlaintext;

@@ -44,7 +44,7 @@ export interface AutoStart {
 /** The disk, network and server of one member. `Data` is an open data directory. */
 export interface AutoHost<Data, Server> {
   readonly flags: AutoFlags;
-  /** `--replace-corrupt-data`. */
+  /** Whether `--recovery` lets the member replace corrupt data with a copy from its peers. */
   readonly replacesData: boolean;
   readonly record: RecordStore;
   readonly clock: Clock;

@@ -189,7 +189,7 @@ export const statusHeader = ({ name, token, urlsByName }: AutoFlags) => ({
 /** The settings of a member that runs with `--initial-cluster-state auto`. */
 export interface AutoSettings extends AutoFlags {
   /**
-   * `--replace-corrupt-data`: on corruption, the server exits with an error that identifies it, so that the
+   * If `--recovery` permits it: on corruption, the server exits with an error that identifies it, so that the
    * data can be replaced.
    */
   readonly replacesCorruptData: boolean;
