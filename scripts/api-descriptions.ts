@@ -22,6 +22,7 @@ import { root } from "./release/paths.ts";
 /** The files that define the client port's services. Their imports are included. */
 const serviceFiles = [
   "etcdserverpb/rpc.proto",
+  "etclitepb/admin.proto",
   "etclitepb/explore.proto",
   "grpc/health/v1/health.proto",
   "grpc/reflection/v1/reflection.proto",

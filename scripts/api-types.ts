@@ -19,6 +19,7 @@ import { schemas } from "../src/codec/schemas.ts";
 const types = [
   schemas.file_authpb_auth,
   schemas.file_etcdserverpb_rpc,
+  otherSchemas.file_etclitepb_admin,
   otherSchemas.file_etclitepb_explore,
   otherSchemas.file_grpc_health_v1_health,
   otherSchemas.file_grpc_reflection_v1_reflection,

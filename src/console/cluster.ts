@@ -10,7 +10,7 @@ import type { Member } from "../codec/gen/plain.ts";
 import type { PlainInit } from "../codec/services.ts";
 import type { ProblemKind } from "../lib/problems.ts";
 import { abortPendingCalls, call, requiresLogin } from "./api.ts";
-import { explore } from "./explore.ts";
+import { admin } from "./extensions.ts";
 import { samplesIn } from "./metrics-text.ts";
 
 /** The server always sets `member`. */
@@ -21,7 +21,7 @@ export type ClusterState = Omit<wire.ClusterStateResponse, "members"> & {
 
 export const readState = (alone: boolean, timeoutMs?: number) =>
   call(
-    explore.clusterState,
+    admin.clusterState,
     { alone },
     { isLocal: true, ...(timeoutMs && { timeoutMs }) },
   ) as Promise<ClusterState>;

@@ -5,7 +5,7 @@
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { prefixEnd, rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
-import { explore } from "./explore.ts";
+import { explore } from "./extensions.ts";
 import type { Permission } from "./store.ts";
 
 /** Yields pages of keys that contain `part`. Only ranges that the user may read are searched. */

@@ -6,7 +6,7 @@
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
-import { explore } from "./explore.ts";
+import { explore } from "./extensions.ts";
 
 export interface Entry {
   /** The key or, for a directory, its prefix including the trailing `/`. */

@@ -11,7 +11,7 @@ import { humanBytes } from "../lib/human-bytes.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";
 import { type ClusterState, readState } from "./cluster.ts";
 import type { Running } from "./dom.ts";
-import { explore } from "./explore.ts";
+import { admin } from "./extensions.ts";
 
 /** A member has no name until it has started once. */
 export const memberName = ({ name, ID }: Member): string => name || ID.toString(16);
@@ -62,7 +62,7 @@ export async function defragment(members: readonly Member[], { signal, report }:
     signal.throwIfAborted();
     report(`Defragmenting ${memberName(member)} (${at + 1} of ${members.length})…`);
     try {
-      await call(explore.defragmentMember, { memberID: member.ID }, { isLocal: true });
+      await call(admin.defragmentMember, { memberID: member.ID }, { isLocal: true });
     } catch (error) {
       if (hasReason(error, "permissionDenied") || requiresLogin(error)) throw error;
       failures.push(`${memberName(member)} was not defragmented: ${messageOf(error)}`);

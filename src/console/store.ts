@@ -14,7 +14,7 @@ import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call, connection, explained, pending, serverUrl, session } from "./api.ts";
 import { rangeStart } from "./bytes.ts";
 import { cluster, read } from "./cluster.ts";
-import { explore } from "./explore.ts";
+import { explore } from "./extensions.ts";
 
 /** A version of a key. */
 export interface Version {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { methods as served } from "../../src/api/grpc/services.ts";
 import * as pb from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Admin } from "../../src/codec/gen/etclitepb/admin_pb.ts";
 import { Explore } from "../../src/codec/gen/etclitepb/explore_pb.ts";
 import { Health } from "../../src/codec/gen/grpc/health/v1/health_pb.ts";
 import { ServerReflection } from "../../src/codec/gen/grpc/reflection/v1/reflection_pb.ts";
@@ -20,6 +21,7 @@ const services = [
   Election,
   Health,
   Explore,
+  Admin,
   ServerReflection,
   AlphaReflection,
 ];

@@ -3,24 +3,21 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import type { MemberId, Revision } from "../../lib/ids.ts";
-import { type MemberState, riskOf, withAllProblems } from "../../server/members/member-states.ts";
-import { checkRange, isAdmin } from "../../state/auth/permission.ts";
+import type { Revision } from "../../lib/ids.ts";
+import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { checkPassword } from "./auth/authenticate.ts";
-import { asCaller, audited, callerOf, checkNotStale } from "./caller.ts";
-import { memberMessage } from "./cluster.ts";
+import { asCaller, checkNotStale } from "./caller.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
-import type { RpcMethod, ServiceDependencies } from "./method.ts";
+import type { RpcMethod } from "./method.ts";
 import type { MaintenanceSource, RpcServer } from "./rpc-server.ts";
 
 /** Maximum number of entries per response. */
 const entriesMax = 10_000;
 
 /** Explore.ListLevel: lists one level of the key hierarchy. Requires read permission on the range. */
-export const listLevelMethod: RpcMethod = {
+const listLevelMethod: RpcMethod = {
   path: "/etclitepb.Explore/ListLevel",
   access: "in the handler",
   learnerServes: "none",
@@ -68,7 +65,7 @@ const scannedMax = 100_000;
  * Explore.FindKeys: searches keys by substring. Requires read permission on the range. The work per call is
  * bounded and scheduled together with other long reads.
  */
-export const findKeysMethod: RpcMethod = {
+const findKeysMethod: RpcMethod = {
   path: "/etclitepb.Explore/FindKeys",
   access: "in the handler",
   learnerServes: "none",
@@ -105,7 +102,7 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
 }
 
 /** Explore.RevisionAt: maps a time to a revision. */
-export const revisionAtMethod: RpcMethod = {
+const revisionAtMethod: RpcMethod = {
   path: "/etclitepb.Explore/RevisionAt",
   access: "user",
   learnerServes: "none",
@@ -128,7 +125,7 @@ function revisionAtHandler(server: RpcServer): SingleRequestHandler {
 const revisionsMax = 1000;
 
 /** Explore.TimesOf: maps revisions to times. */
-export const timesOfMethod: RpcMethod = {
+const timesOfMethod: RpcMethod = {
   path: "/etclitepb.Explore/TimesOf",
   access: "user",
   learnerServes: "none",
@@ -159,7 +156,7 @@ function timesOfHandler(server: RpcServer): SingleRequestHandler {
 const auditRevisionsMax = 200;
 
 /** Explore.AuditLines: returns the audit records of the given revisions from all members. */
-export const auditLinesMethod: RpcMethod<MaintenanceSource> = {
+const auditLinesMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Explore/AuditLines",
   access: "root",
   learnerServes: "all",
@@ -173,197 +170,13 @@ function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
   });
 }
 
-/**
- * Explore.ClusterState: reports the leader and the state of each member. It needs neither consensus nor a
- * leader, so it works during an outage. Only members are contacted: the caller cannot supply an address.
- */
-export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/ClusterState",
-  access: "user",
-  learnerServes: "all",
-  handler: clusterStateHandler,
-};
-
-function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages("ClusterStateRequest", "ClusterStateResponse", async ({ alone }, call) => {
-    const polled = alone ? undefined : { states: await server.memberStates.all() };
-    const caller = await callerOf(server, call);
-    return clusterStateOf(server, polled, caller?.username);
-  });
-}
-
-/** Explore.CheckCluster: compares a password with this member's copy of the users, which may be stale, so it grants nothing else. */
-export const checkClusterMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/CheckCluster",
-  access: "anyone",
-  learnerServes: "all",
-  handler: (server) =>
-    unaryMessages("CheckClusterRequest", "ClusterStateResponse", async ({ name, password }, call) => {
-      let user: string | undefined;
-      if (server.auth.enabled) {
-        if (name !== "") await checkPassword(server, call, name, password);
-        user = name || (await callerOf(server, call))?.username;
-        if (!user) throw errors.userEmpty();
-        if (!server.auth.state.user(user)) throw errors.permissionDenied();
-      }
-
-      await server.log.witness?.inspect();
-      const polled = await server.memberStates.check(server.clock);
-      return clusterStateOf(server, polled, user);
-    }),
-};
-
-function clusterStateOf(
-  server: MaintenanceSource,
-  polled: { states: MemberState[]; index?: bigint } | undefined,
-  user = "",
-) {
-  const { log, memberStates } = server;
-  const states = withAllProblems(polled?.states ?? memberStates.localOnly());
-  const quorum = quorumKindOf(server);
-  const { state: auth } = server.auth;
-  const mayListUsers = isAdmin(auth, { username: user, authRevision: auth.revision });
-  return {
-    header: responseHeader(server),
-    authEnabled: server.auth.enabled,
-    leader: log.leader,
-    leaderMs: BigInt(Math.round(log.leaderAgeMs)),
-    members: states.map(({ member, secret, ...state }) => ({
-      member: memberMessage(member),
-      ...state,
-      secret:
-        secret && !mayListUsers ? { ...secret, oldUsers: [], restoredUsers: [], expiringUsers: [] } : secret,
-    })),
-    alarms: [...server.status.alarms()],
-    user,
-    risk: polled ? riskOf(states, quorum, polled.index) : "",
-  };
-}
-
-/** What the cluster needs in order to commit a write. */
-function quorumKindOf({ log }: MaintenanceSource) {
-  if (log.dependency) return "shared log";
-  return log.witness?.status.witnessId ? "witness" : "majority";
-}
-
-/** Explore.RenewConnections: makes the clients with a certificate from an earlier secret present their current one. */
-export const renewConnectionsMethod: RpcMethod = {
-  path: "/etclitepb.Explore/RenewConnections",
-  access: "root",
-  learnerServes: "all",
-  handler: (_server, { renewConnections }) =>
-    unaryMessages("RenewConnectionsRequest", "RenewConnectionsResponse", async () => {
-      renewConnections?.();
-      return {};
-    }),
-};
-
-/** Explore.BackupState: reports the backup lag. Only the member that writes the backup knows it. */
-export const backupStateMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/BackupState",
-  access: "user",
-  learnerServes: "all",
-  handler: backupStateHandler,
-};
-
-function backupStateHandler(server: RpcServer, { backups }: ServiceDependencies): SingleRequestHandler {
-  return unaryMessages("BackupStateRequest", "BackupStateResponse", async () => {
-    const progress = backups?.progress();
-    return {
-      header: responseHeader(server),
-      isWriting: progress !== undefined,
-      newestMs: BigInt(Math.floor(progress?.latestMs ?? 0)),
-      waitingEntries: BigInt(progress?.waitingEntries ?? 0),
-    };
-  });
-}
-
-/** Explore.ListRecoveryPoints: lists the restorable windows in this member's backup target. */
-export const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/ListRecoveryPoints",
-  access: "root",
-  learnerServes: "all",
-  handler: (_server, { backups }) =>
-    unaryMessages(
-      "ListRecoveryPointsRequest",
-      "ListRecoveryPointsResponse",
-      async () => (await backups?.listRecoveryPoints()) ?? {},
-    ),
-};
-
-/** Explore.DefragmentMember: defragments this member or a peer. The audit log of this member records the caller. */
-export const defragmentMemberMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/DefragmentMember",
-  access: "root",
-  learnerServes: "all",
-  handler: (server) =>
-    unaryMessages(
-      "DefragmentMemberRequest",
-      "DefragmentMemberResponse",
-      audited(server, async ({ memberID }) => {
-        await server.maintenance.run({ kind: "defragment", memberId: memberID as MemberId });
-        return {};
-      }),
-    ),
-};
-
-/** Explore.TransferLeadership: Maintenance.MoveLeader for a caller that cannot reach the leader. */
-export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
-  path: "/etclitepb.Explore/TransferLeadership",
-  access: "root",
-  learnerServes: "all",
-  needsLatestTrust: true,
-  handler: (server) =>
-    unaryMessages(
-      "TransferLeadershipRequest",
-      "TransferLeadershipResponse",
-      audited(server, async ({ targetID }) => {
-        await server.maintenance.run({ kind: "move-leader", memberId: targetID as MemberId });
-        return {};
-      }),
-    ),
-};
-
-/** Explore.WitnessStatus: makes both members of a pair read their witness. It needs no leader. */
-export const witnessStatusMethod: RpcMethod = {
-  path: "/etclitepb.Explore/WitnessStatus",
-  access: "root",
-  learnerServes: "all",
-  handler: (server) =>
-    unaryMessages("WitnessStatusRequest", "WitnessStatusResponse", async () => {
-      const views = (await server.log.witness?.inspect()) ?? [];
-      const members = views.map((view) => ({
-        memberId: view.memberId,
-        name: view.name,
-        witnessId: view.witnessId ?? "",
-        location: view.location ?? "",
-        reachable: view.isReachable,
-        record: JSON.stringify(view.record) ?? "",
-        solo: view.isSolo,
-        canTakeOver: view.canTakeOver,
-        problem: view.problem ?? "",
-      }));
-      return { members };
-    }),
-};
-
-/** Explore.RemoveWitness: returns a pair to needing both members. */
-export const removeWitnessMethod: RpcMethod = {
-  path: "/etclitepb.Explore/RemoveWitness",
-  access: "root",
-  learnerServes: "none",
-  needsLatestTrust: true,
-  handler: (server) =>
-    unaryMessages(
-      "RemoveWitnessRequest",
-      "RemoveWitnessResponse",
-      audited(server, async () => {
-        if (server.log.witness === undefined) throw invalid("the cluster has no witness");
-        await server.log.witness.remove();
-        return {};
-      }),
-    ),
-};
+export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
+  listLevelMethod,
+  findKeysMethod,
+  revisionAtMethod,
+  timesOfMethod,
+  auditLinesMethod,
+];
 
 /** Creates the InvalidArgument error of the Explore service. */
 function invalid(message: string): EtcdError {

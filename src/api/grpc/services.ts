@@ -1,6 +1,7 @@
 /** The registry of served methods. Unknown methods fail with Unimplemented. */
 
 import {
+  Admin,
   Auth,
   Cluster,
   Election,
@@ -16,10 +17,10 @@ import { methodsOf, type Service } from "../../codec/services.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { guardAccess, guardTrust } from "./access.ts";
+import { adminMethods } from "./admin.ts";
 import { roleAddMethod, userAddMethod, userChangePasswordMethod } from "./auth/accounts.ts";
 import { authenticateMethod } from "./auth/authenticate.ts";
 import { proposingMethods } from "./auth/proposing.ts";
-import { trustMethods } from "./auth/trust.ts";
 import { ClientRequests } from "./client-requests.ts";
 import {
   memberAddMethod,
@@ -30,22 +31,7 @@ import {
 } from "./cluster.ts";
 import { campaignMethod, leaderMethod, proclaimMethod, resignMethod } from "./election/election.ts";
 import { observeMethod } from "./election/observe.ts";
-import {
-  auditLinesMethod,
-  backupStateMethod,
-  checkClusterMethod,
-  clusterStateMethod,
-  defragmentMemberMethod,
-  findKeysMethod,
-  listLevelMethod,
-  listRecoveryPointsMethod,
-  removeWitnessMethod,
-  renewConnectionsMethod,
-  revisionAtMethod,
-  timesOfMethod,
-  transferLeadershipMethod,
-  witnessStatusMethod,
-} from "./explore.ts";
+import { exploreMethods } from "./explore.ts";
 import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
 import { healthCheckMethod } from "./health/check.ts";
 import type { HealthStatus } from "./health/health-status.ts";
@@ -88,7 +74,7 @@ export const services: readonly Service[] = [
 ];
 
 /** etclite's extension services. */
-export const extensionServices: readonly Service[] = [Explore, ...reflectionServices];
+export const extensionServices: readonly Service[] = [Explore, Admin, ...reflectionServices];
 
 type FullServer = MaintenanceSource & LeaseSource & WatchService & GuardedServer;
 
@@ -130,21 +116,8 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   userChangePasswordMethod,
   ...proposingMethods,
   roleAddMethod,
-  listLevelMethod,
-  revisionAtMethod,
-  timesOfMethod,
-  auditLinesMethod,
-  clusterStateMethod,
-  checkClusterMethod,
-  renewConnectionsMethod,
-  findKeysMethod,
-  backupStateMethod,
-  listRecoveryPointsMethod,
-  defragmentMemberMethod,
-  transferLeadershipMethod,
-  witnessStatusMethod,
-  removeWitnessMethod,
-  ...trustMethods,
+  ...exploreMethods,
+  ...adminMethods,
   healthCheckMethod,
   healthListMethod,
   healthWatchMethod,

@@ -2,27 +2,8 @@
 import { Explore } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
-export const {
-  addCertificate,
-  auditLines,
-  backupState,
-  checkCluster,
-  clusterState,
-  removeWitness,
-  retireSecrets,
-  renewConnections,
-  revisionAt,
-  revokeCertificate,
-  timesOf,
-  trustStatus,
-  witnessStatus,
-} = clientMethods(Explore, [
-  "addCertificate",
+export const { auditLines, revisionAt, timesOf } = clientMethods(Explore, [
   "auditLines",
-  "backupState",
-  "retireSecrets",
   "revisionAt",
   "timesOf",
-  "trustStatus",
-  "witnessStatus",
 ]);

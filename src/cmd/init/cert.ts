@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Client } from "../../client/client.ts";
-import { addCertificate, revokeCertificate, trustStatus } from "../../client/methods/explore.ts";
+import { addCertificate, revokeCertificate, trustStatus } from "../../client/methods/admin.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { retiredOnHost } from "../../server/trust/trust-record.ts";
 import { issueForCtl, listEntryOf } from "../../transport/tls/client-certificates.ts";

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, type ClientOptions } from "../../client/client.ts";
-import * as explore from "../../client/methods/explore.ts";
+import * as admin from "../../client/methods/admin.ts";
 import type { ClusterStateResponse } from "../../codec/gen/plain.ts";
 import { tlsFrom } from "../etcdctl/connect.ts";
 
@@ -36,7 +36,7 @@ export async function stateAt(
   });
 
   try {
-    return await client.unary(explore.checkCluster, {}, { timeoutMs: checkTimeoutMs, signal: failed.signal });
+    return await client.unary(admin.checkCluster, {}, { timeoutMs: checkTimeoutMs, signal: failed.signal });
   } catch {
     return undefined;
   } finally {
@@ -64,7 +64,7 @@ async function canConnect(tls: RootTls, endpoint: string): Promise<boolean> {
 
   // The client connects only for a request, whose outcome does not matter.
   client
-    .unary(explore.clusterState, { alone: true }, { timeoutMs: checkTimeoutMs })
+    .unary(admin.clusterState, { alone: true }, { timeoutMs: checkTimeoutMs })
     .catch(() => result.resolve(false));
   return result.promise.finally(() => client.close());
 }

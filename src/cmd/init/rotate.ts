@@ -1,7 +1,7 @@
 /** `etclite rotate`: replaces the cluster secret with an overlap, or at once to evict a host. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
-import * as explore from "../../client/methods/explore.ts";
+import * as admin from "../../client/methods/admin.ts";
 import type { MemberState } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { quorumOf } from "../../lib/quorum.ts";
@@ -91,12 +91,12 @@ function needsCluster(cause: unknown): never {
 
 async function retiredIdsOf(client: Client, serializable = false): Promise<string[]> {
   const options = { timeoutMs: serializable ? localTimeoutMs : timeoutMs };
-  const { retired } = await client.unary(explore.trustStatus, { serializable }, options);
+  const { retired } = await client.unary(admin.trustStatus, { serializable }, options);
   return retired.map(({ id }) => id);
 }
 
 async function memberStatesOf(client: Client): Promise<MemberState[]> {
-  const { members } = await client.unary(explore.checkCluster, {}, { timeoutMs }).catch(needsCluster);
+  const { members } = await client.unary(admin.checkCluster, {}, { timeoutMs }).catch(needsCluster);
   return members;
 }
 
@@ -174,7 +174,7 @@ async function finish(rotation: Rotation, client: Client): Promise<void> {
     // A member rejects the retirement of its own secret.
     const endpoints = withCurrentSecret(file, states).flatMap(({ member }) => member!.clientURLs);
     await withClient(host, endpoints, (current) =>
-      current.unary(explore.retireSecrets, { ids: [previousId] }, { timeoutMs }),
+      current.unary(admin.retireSecrets, { ids: [previousId] }, { timeoutMs }),
     ).catch(needsCluster);
   }
 
@@ -194,7 +194,7 @@ async function settledStates({ host, file }: Rotation, client: Client): Promise<
   const renewed = new Set<bigint>();
   const renew = async ({ member }: MemberState) => {
     renewed.add(member!.ID);
-    const request = (one: Client) => one.unary(explore.renewConnections, {}, { timeoutMs: localTimeoutMs });
+    const request = (one: Client) => one.unary(admin.renewConnections, {}, { timeoutMs: localTimeoutMs });
     // After a failure, the member's clients are still listed.
     await withClient(host, member!.clientURLs, request).catch(() => {});
   };
@@ -262,7 +262,7 @@ async function localViewOf(host: HostConfig): Promise<LocalView> {
   const recordedIds = recorded.retired().map(({ id }) => id);
 
   const query = async (client: Client) => {
-    const state = await client.unary(explore.clusterState, { alone: true }, { timeoutMs: localTimeoutMs });
+    const state = await client.unary(admin.clusterState, { alone: true }, { timeoutMs: localTimeoutMs });
     return {
       members: state.members.map(({ member }) => member!),
       retiredIds: [...recordedIds, ...(await retiredIdsOf(client, true))],

@@ -80,17 +80,12 @@ export const Auth = {
   },
 } as const;
 
-export const Explore = {
-  typeName: "etclitepb.Explore",
+export const Admin = {
+  typeName: "etclitepb.Admin",
   methods: {
-    ListLevel: ["unary", "ListLevelRequest", "ListLevelResponse"],
-    RevisionAt: ["unary", "RevisionAtRequest", "RevisionAtResponse"],
-    TimesOf: ["unary", "TimesOfRequest", "TimesOfResponse"],
-    AuditLines: ["unary", "AuditLinesRequest", "AuditLinesResponse"],
     ClusterState: ["unary", "ClusterStateRequest", "ClusterStateResponse"],
     CheckCluster: ["unary", "CheckClusterRequest", "ClusterStateResponse"],
     RenewConnections: ["unary", "RenewConnectionsRequest", "RenewConnectionsResponse"],
-    FindKeys: ["unary", "FindKeysRequest", "FindKeysResponse"],
     BackupState: ["unary", "BackupStateRequest", "BackupStateResponse"],
     ListRecoveryPoints: ["unary", "ListRecoveryPointsRequest", "ListRecoveryPointsResponse"],
     DefragmentMember: ["unary", "DefragmentMemberRequest", "DefragmentMemberResponse"],
@@ -101,6 +96,17 @@ export const Explore = {
     AddCertificate: ["unary", "AddCertificateRequest", "AddCertificateResponse"],
     RevokeCertificate: ["unary", "RevokeCertificateRequest", "RevokeCertificateResponse"],
     RetireSecrets: ["unary", "RetireSecretsRequest", "RetireSecretsResponse"],
+  },
+} as const;
+
+export const Explore = {
+  typeName: "etclitepb.Explore",
+  methods: {
+    ListLevel: ["unary", "ListLevelRequest", "ListLevelResponse"],
+    RevisionAt: ["unary", "RevisionAtRequest", "RevisionAtResponse"],
+    TimesOf: ["unary", "TimesOfRequest", "TimesOfResponse"],
+    AuditLines: ["unary", "AuditLinesRequest", "AuditLinesResponse"],
+    FindKeys: ["unary", "FindKeysRequest", "FindKeysResponse"],
   },
 } as const;
 

@@ -5,7 +5,7 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
 import { type ClusterState, cluster, type MemberState, witnessSample } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
-import { explore } from "../explore.ts";
+import { admin } from "../extensions.ts";
 import { commandBlock, download } from "../files.ts";
 import {
   compact,
@@ -161,7 +161,7 @@ function moveLeader(member: Member): Promise<void> {
     title: `Make ${name} the leader?`,
     text: `The current leader transfers leadership once ${name} has caught up with its log. Writes pause during the transfer, usually for less than a second.`,
     button: "Make leader",
-    run: () => call(explore.transferLeadership, { targetID: member.ID }).then(() => `${name} is the leader.`),
+    run: () => call(admin.transferLeadership, { targetID: member.ID }).then(() => `${name} is the leader.`),
   });
 }
 

@@ -5,7 +5,7 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
 import { cluster } from "../cluster.ts";
 import { h, showCard, showDialog } from "../dom.ts";
-import { explore } from "../explore.ts";
+import { admin } from "../extensions.ts";
 import { factList } from "../facts.ts";
 import { commandBlock } from "../files.ts";
 import { clockTime } from "../times.ts";
@@ -17,7 +17,7 @@ export function showRecoveryPoints(results: HTMLElement): Promise<void> {
     button: "List",
     async submit(_values, { signal, report }) {
       report("Listing…");
-      const list = await call(explore.listRecoveryPoints, {}, { isLocal: true, signal });
+      const list = await call(admin.listRecoveryPoints, {}, { isLocal: true, signal });
       showCard(results, "Recovery points", contentOf(list));
     },
   });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as generated from "../../codec/gen/etcdserverpb/rpc_pb.ts";
+import { Admin } from "../../codec/gen/etclitepb/admin_pb.ts";
 import { Explore } from "../../codec/gen/etclitepb/explore_pb.ts";
 import * as methods from "./methods.ts";
 
@@ -17,7 +18,7 @@ const leftOut = [
 describe("the exported method descriptors", () => {
   it("match the service definitions", () => {
     const { Auth, Cluster, KV, Lease, Maintenance, Watch } = generated;
-    const wanted = [Auth, Cluster, Explore, KV, Lease, Maintenance, Watch].flatMap((service) =>
+    const wanted = [Admin, Auth, Cluster, Explore, KV, Lease, Maintenance, Watch].flatMap((service) =>
       service.methods
         .filter(({ localName }) => !leftOut.includes(localName))
         .map(({ name, localName, methodKind }) => `${localName}: ${methodKind} ${service.typeName}/${name}`),

@@ -1,4 +1,5 @@
 /** Exports of "etclite/methods": descriptors of all etcd RPCs, for `client.raw`. */
+export * as admin from "../../client/methods/admin.ts";
 export * as auth from "../../client/methods/auth.ts";
 export * as cluster from "../../client/methods/cluster.ts";
 export * as explore from "../../client/methods/explore.ts";

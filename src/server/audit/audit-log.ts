@@ -9,7 +9,7 @@
 
 import type { DescMessage } from "@bufbuild/protobuf";
 import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
-import { Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../codec/gen/services.ts";
+import { Admin, Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../codec/gen/services.ts";
 import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf } from "../../codec/services.ts";
 import { withoutSecrets } from "../../lib/without-secrets.ts";
@@ -229,7 +229,7 @@ const schemaOfKind = ({ field }: RequestKind<unknown, unknown>): DescMessage | u
 let inputsByPath: ReadonlyMap<string, DescMessage> | undefined;
 
 function inputs(): ReadonlyMap<string, DescMessage> {
-  const services = [KV, Watch, Lease, Cluster, Maintenance, Auth, Explore];
+  const services = [KV, Watch, Lease, Cluster, Maintenance, Auth, Explore, Admin];
   inputsByPath ??= new Map(services.flatMap(methodsOf).map(({ path, input }) => [path, schemaOf(input)]));
   return inputsByPath;
 }

@@ -21,7 +21,7 @@ export function isForCtl({ subject }: X509Certificate): boolean {
 export const serialOf = ({ serialNumber }: X509Certificate): string => serialNumber.toLowerCase();
 
 /**
- * Returns the certificate as Explore.AddCertificate takes it. The signature is not verified: a handshake does that.
+ * Returns the certificate as Admin.AddCertificate takes it. The signature is not verified: a handshake does that.
  * @throws Error if it is not a user's certificate from a cluster secret.
  */
 export function listEntryOf(certificate: X509Certificate) {

@@ -303,7 +303,7 @@ describe("a member with a cluster secret", () => {
   });
 
   it("shows its state only to users, and keeps authentication enabled", async () => {
-    const check = (body: object) => send("/etclitepb.Explore/CheckCluster", {}, body);
+    const check = (body: object) => send("/etclitepb.Admin/CheckCluster", {}, body);
     assert.match(await check({}), /user name is empty/);
     assert.match(await check({ name: "app", password: "wrong" }), /authentication failed/);
     assert.match(await check({ name: "app", password: "word" }), /^200/);

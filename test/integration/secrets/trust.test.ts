@@ -11,7 +11,7 @@ import { connect } from "node:tls";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import { backupRecords, recordedSecretIds } from "../../../src/backup/trust-records.ts";
 import { Client, type ClientOptions } from "../../../src/client/client.ts";
-import { retireSecrets } from "../../../src/client/methods/explore.ts";
+import { retireSecrets } from "../../../src/client/methods/admin.ts";
 import { put, range } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";

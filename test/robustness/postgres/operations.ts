@@ -141,7 +141,7 @@ async function checkOutage({ report, postgres, members, ctl }: World): Promise<v
     const hinted = await ctl(member, "put", "a", "b", "--command-timeout=2s");
     assert.match(hinted, /cannot use the database of its shared log/);
     assert.doesNotMatch(hinted, /majority/);
-    const state = await httpPost(member.clientPort, "/etclitepb.Explore/ClusterState", "{}");
+    const state = await httpPost(member.clientPort, "/etclitepb.Admin/ClusterState", "{}");
     assert.match(state.body, /etclite_shared_log_available/);
     for (const secret of [ownerPassword, encodeURIComponent(ownerPassword)])
       assert.ok(!state.body.includes(secret));

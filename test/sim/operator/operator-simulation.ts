@@ -33,7 +33,7 @@ export interface OperatorOptions extends SiteOptions {
 /** Long enough for a member to record and upload a change, and for a leader to complete an eviction. */
 const settleMs = 3_000;
 
-const explore = "/etclitepb.Explore";
+const admin = "/etclitepb.Admin";
 const putOf = (key: string) => requestOf("/etcdserverpb.KV/Put", "PutRequest", { key: bytesOf(key) });
 const memberAddOf = (name: string, isLearner: boolean) =>
   requestOf("/etcdserverpb.Cluster/MemberAdd", "MemberAddRequest", { peerURLs: [urlOf(name)], isLearner });
@@ -41,7 +41,7 @@ const memberAddOf = (name: string, isLearner: boolean) =>
 const certificateOf = (serial: string, secretId: string) =>
   ({ serial, user: "root", secretId, expiresMs: 1, status: "valid" }) as const;
 const certificateAddOf = (serial: string, secretId: string) =>
-  requestOf(`${explore}/AddCertificate`, "AddCertificateRequest", {
+  requestOf(`${admin}/AddCertificate`, "AddCertificateRequest", {
     certificate: { ...certificateOf(serial, secretId), expiresMs: 1n },
   });
 
@@ -251,7 +251,7 @@ export class OperatorSimulation {
     const listed = valid.filter((one) => host!.admits(one));
     const credential = listed.length > 0 ? site.random.pick(listed) : await this.#issue();
 
-    const request = requestOf(`${explore}/RevokeCertificate`, "RevokeCertificateRequest", {
+    const request = requestOf(`${admin}/RevokeCertificate`, "RevokeCertificateRequest", {
       serial: credential.serial,
     });
     await site.ctl(request, /already revoked/);
@@ -279,9 +279,7 @@ export class OperatorSimulation {
     this.#token = await startRotation(old);
     for (const host of site.hosts) host.setFile(this.#token);
 
-    await site.ctl(
-      requestOf(`${explore}/RetireSecrets`, "RetireSecretsRequest", { ids: [currentIdOf(old)] }),
-    );
+    await site.ctl(requestOf(`${admin}/RetireSecrets`, "RetireSecretsRequest", { ids: [currentIdOf(old)] }));
     site.random.pick(this.#present).setFile(await finishRotation(this.#token));
     await site.run(1_000);
     const token = this.#retireAllOf(old, this.#present);

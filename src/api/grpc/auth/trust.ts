@@ -1,4 +1,4 @@
-/** The methods of the Explore service that read and change the trust state of a cluster with a cluster secret. */
+/** The methods of the Admin service that read and change the trust state of a cluster with a cluster secret. */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { type LocalTrust, possibleEtcdUrl } from "../../../server/auth/authentication.ts";
@@ -52,7 +52,7 @@ async function merge(
 }
 
 const trustStatusMethod: RpcMethod = {
-  path: "/etclitepb.Explore/TrustStatus",
+  path: "/etclitepb.Admin/TrustStatus",
   access: "root",
   learnerServes: "all",
   handler: (server) =>
@@ -64,7 +64,7 @@ const trustStatusMethod: RpcMethod = {
 };
 
 const addCertificateMethod: RpcMethod = {
-  path: "/etclitepb.Explore/AddCertificate",
+  path: "/etclitepb.Admin/AddCertificate",
   access: "root",
   learnerServes: "none",
   needsLatestTrust: true,
@@ -78,7 +78,7 @@ const addCertificateMethod: RpcMethod = {
 };
 
 const revokeCertificateMethod: RpcMethod = {
-  path: "/etclitepb.Explore/RevokeCertificate",
+  path: "/etclitepb.Admin/RevokeCertificate",
   access: "root",
   learnerServes: "none",
   needsLatestTrust: true,
@@ -90,7 +90,7 @@ const revokeCertificateMethod: RpcMethod = {
 };
 
 const retireSecretsMethod: RpcMethod = {
-  path: "/etclitepb.Explore/RetireSecrets",
+  path: "/etclitepb.Admin/RetireSecrets",
   access: "root",
   learnerServes: "none",
   needsLatestTrust: true,

@@ -1,4 +1,4 @@
-/** The peer handlers behind the Explore service, an etclite extension. */
+/** The peer handlers behind the Explore and Admin services, which are etclite extensions. */
 import { unescape as decodeLeniently } from "node:querystring";
 import { fromBinary, toBinary } from "../../../codec/messages.ts";
 import { isAbsenceReason } from "../../../server/members/absence.ts";

@@ -1,7 +1,7 @@
 /** `cert list`, `cert revoke` and `cert add`. */
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { addCertificate, revokeCertificate, trustStatus } from "../../../client/methods/explore.ts";
+import { addCertificate, revokeCertificate, trustStatus } from "../../../client/methods/admin.ts";
 import { listEntryOf } from "../../../transport/tls/client-certificates.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `endpoint status` and `endpoint hashkv`. */
 import { Client } from "../../../client/client.ts";
-import { backupState } from "../../../client/methods/explore.ts";
+import { backupState } from "../../../client/methods/admin.ts";
 import { hashKV, status } from "../../../client/methods/maintenance.ts";
 import type { CtlCall } from "../call.ts";
 import { eachEndpoint } from "../each-endpoint.ts";

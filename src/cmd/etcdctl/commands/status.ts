@@ -1,7 +1,7 @@
 /** `status`: every member's problems, and whether one member may stop. */
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, type ClientOptions } from "../../../client/client.ts";
-import * as explore from "../../../client/methods/explore.ts";
+import * as admin from "../../../client/methods/admin.ts";
 import { type EtcdError, GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
 import type { ClusterStateResponse, MemberState } from "../../../codec/gen/plain.ts";
 import { messageOf } from "../../../lib/caught.ts";
@@ -117,7 +117,7 @@ async function query(
 
   const client = new Client({ ...options, endpoints: [endpoint], onConnect });
   try {
-    const state = await client.unary(explore.checkCluster, { ...user }, { timeoutMs, signal: failed.signal });
+    const state = await client.unary(admin.checkCluster, { ...user }, { timeoutMs, signal: failed.signal });
     return { endpoint, state };
   } catch (error) {
     const { code, message } = error as EtcdError;

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, type ClientOptions } from "../../../client/client.ts";
 import { type Endpoint, isDowngrade } from "../../../client/endpoint.ts";
+import { clusterState } from "../../../client/methods/admin.ts";
 import { memberList } from "../../../client/methods/cluster.ts";
-import { clusterState } from "../../../client/methods/explore.ts";
 import { status } from "../../../client/methods/maintenance.ts";
 import type { Member } from "../../../codec/gen/plain.ts";
 import type { CtlCall } from "../call.ts";

@@ -1,5 +1,5 @@
 /** `witness status` and `witness remove`. */
-import { removeWitness, witnessStatus } from "../../../client/methods/explore.ts";
+import { removeWitness, witnessStatus } from "../../../client/methods/admin.ts";
 import type { WitnessView } from "../../../codec/gen/plain.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";

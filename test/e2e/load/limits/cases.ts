@@ -294,7 +294,7 @@ const concurrency: Case[] = [
 const nearMatch = bytes(`${long("", fieldBytes / 4)}!${long("", fieldBytes / 4)}`);
 const revisions = (count: number) => ({ revisions: times(count, (i) => BigInt(i + 2)) });
 
-const explore: Case[] = [
+const extensions: Case[] = [
   {
     name: "Explore/FindKeys among small keys",
     request: () => ({ ...under("small/"), part: bytes("99") }),
@@ -313,23 +313,23 @@ const explore: Case[] = [
     error: /more than|a JSON request is larger than \d+ values/,
   },
   { name: "Explore/AuditLines", request: () => revisions(200), bytesMin: 100_000 },
-  { name: "Explore/ClusterState" },
+  { name: "Admin/ClusterState" },
   {
-    name: "Explore/CheckCluster",
+    name: "Admin/CheckCluster",
     request: after([addUser], { name, password: long("", 72) }),
     cleanUp: deleteUser,
   },
-  { name: "Explore/RenewConnections", bytesMin: 0 },
-  { name: "Explore/BackupState" },
-  { name: "Explore/ListRecoveryPoints", bytesMin: 0 },
-  { name: "Explore/DefragmentMember", error: /member not found/ },
-  { name: "Explore/TransferLeadership", error: /bad leader transferee/ },
-  { name: "Explore/WitnessStatus" },
-  { name: "Explore/RemoveWitness", error: /no witness/ },
-  { name: "Explore/TrustStatus", bytesMin: 0 },
-  { name: "Explore/AddCertificate", error: /no cluster-secret-file/ },
-  { name: "Explore/RevokeCertificate", error: /no cluster-secret-file/ },
-  { name: "Explore/RetireSecrets", error: /no cluster-secret-file/ },
+  { name: "Admin/RenewConnections", bytesMin: 0 },
+  { name: "Admin/BackupState" },
+  { name: "Admin/ListRecoveryPoints", bytesMin: 0 },
+  { name: "Admin/DefragmentMember", error: /member not found/ },
+  { name: "Admin/TransferLeadership", error: /bad leader transferee/ },
+  { name: "Admin/WitnessStatus" },
+  { name: "Admin/RemoveWitness", error: /no witness/ },
+  { name: "Admin/TrustStatus", bytesMin: 0 },
+  { name: "Admin/AddCertificate", error: /no cluster-secret-file/ },
+  { name: "Admin/RevokeCertificate", error: /no cluster-secret-file/ },
+  { name: "Admin/RetireSecrets", error: /no cluster-secret-file/ },
 ];
 
 /** These run after the watches, which need the history. */
@@ -364,7 +364,7 @@ export const cases: readonly Case[] = [
   ...cluster,
   ...auth,
   ...concurrency,
-  ...explore,
+  ...extensions,
   ...compaction,
   ...longKeys,
 ];

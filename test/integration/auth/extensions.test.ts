@@ -1,14 +1,15 @@
 /**
- * Tests authorization of the Explore service, which matches that of the etcd calls that expose the same data.
+ * Tests authorization of the Explore and Admin services, which matches that of the etcd calls that expose the same data.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { errors } from "../../../src/codec/errors/table.ts";
 import { KV } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { Admin } from "../../../src/codec/gen/etclitepb/admin_pb.ts";
 import { Explore } from "../../../src/codec/gen/etclitepb/explore_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
-describe("Explore service with authentication enabled", () => {
+describe("Explore and Admin services with authentication enabled", () => {
   let server: SecuredServer;
   const tokens: Record<string, string> = {};
 
@@ -48,15 +49,14 @@ describe("Explore service with authentication enabled", () => {
   });
 
   it("lets only root run maintenance and list recovery points", async () => {
-    const list = (name: string) => server.call(Explore.method.listRecoveryPoints, {}, tokens[name]);
+    const list = (name: string) => server.call(Admin.method.listRecoveryPoints, {}, tokens[name]);
     const defragment = (name: string) =>
-      server.call(Explore.method.defragmentMember, { memberID: 7n }, tokens[name]);
+      server.call(Admin.method.defragmentMember, { memberID: 7n }, tokens[name]);
     const transfer = (name: string) =>
-      server.call(Explore.method.transferLeadership, { targetID: 7n }, tokens[name]);
-    const inspect = (name: string) => server.call(Explore.method.witnessStatus, {}, tokens[name]);
-    const remove = (name: string) => server.call(Explore.method.removeWitness, {}, tokens[name]);
-    const { trustStatus, addCertificate, revokeCertificate, retireSecrets, renewConnections } =
-      Explore.method;
+      server.call(Admin.method.transferLeadership, { targetID: 7n }, tokens[name]);
+    const inspect = (name: string) => server.call(Admin.method.witnessStatus, {}, tokens[name]);
+    const remove = (name: string) => server.call(Admin.method.removeWitness, {}, tokens[name]);
+    const { trustStatus, addCertificate, revokeCertificate, retireSecrets, renewConnections } = Admin.method;
     const trust = [trustStatus, addCertificate, revokeCertificate, retireSecrets, renewConnections].map(
       (method) => (name: string) => server.call(method as typeof trustStatus, {}, tokens[name]),
     );
@@ -71,13 +71,13 @@ describe("Explore service with authentication enabled", () => {
   });
 
   it("returns the backup state only to authenticated users", async () => {
-    const state = (name: string) => server.call(Explore.method.backupState, {}, tokens[name]);
+    const state = (name: string) => server.call(Admin.method.backupState, {}, tokens[name]);
     assert.equal((await state("alice")).isWriting, false);
     await assert.rejects(state("nobody"), { message: errors.userEmpty.text });
   });
 
   it("returns the cluster state only to authenticated users", async () => {
-    const state = (name: string) => server.call(Explore.method.clusterState, {}, tokens[name]);
+    const state = (name: string) => server.call(Admin.method.clusterState, {}, tokens[name]);
     const { members, leader, authEnabled } = await state("alice");
     assert.equal(members.length, 1);
     assert.equal(members[0]?.status?.leader, leader);
