@@ -55,7 +55,7 @@ export class SecretUse {
       subject,
       text: `a client certificate ${firstMs > nowMs ? "expires" : "expired"} on ${date}`,
       remedy:
-        "find it with `etclite ctl cert list`, and install files from `etclite utl cert USER --out DIR`, or revoke it if it is unused",
+        "find it with `etclite ctl cert list`, and install files from `etclite ctl cert issue USER --out DIR`, or revoke it if it is unused",
     };
   }
 

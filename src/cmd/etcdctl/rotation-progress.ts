@@ -30,7 +30,7 @@ export function rotationNotices(states: readonly MemberState[]): string[] {
     {
       names: oldUsers,
       title: "Users with an old certificate",
-      remedy: "replace each with its own files from `etclite utl cert USER --out DIR`, or revoke it",
+      remedy: "replace each with its own files from `etclite ctl cert issue USER --out DIR`, or revoke it",
     },
   ];
   const remaining = groups

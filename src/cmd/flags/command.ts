@@ -30,6 +30,8 @@ export interface Command {
   /** Flags that all subcommands inherit. */
   readonly persistentFlags?: readonly Flag[];
   readonly commands?: readonly Command[];
+  /** For each subcommand that no longer exists, the command line that replaces it. */
+  readonly replacements?: Readonly<Record<string, string>>;
   /** Resolves to the exit code. */
   readonly run?: (call: CommandCall) => Promise<number>;
 }
@@ -190,12 +192,19 @@ function rejectUnknown(
   { isBrief = false }: CommandStyle,
 ): number {
   const name = path.map(nameOf).join(" ");
-  const near = suggestCommands(arg, path.at(-1)!);
-  const suggestions =
-    near.length === 0 ? "" : `\n\nDid you mean this?\n${near.map((n) => `\t${n}\n`).join("")}`;
-  const message = `unknown command ${goQuote(arg)} for ${goQuote(name)}${suggestions}`;
+  const message = `unknown command ${goQuote(arg)} for ${goQuote(name)}${adviceFor(arg, path.at(-1)!)}`;
   output.err(`Error: ${message}\nRun '${name} --help' for usage.\n${isBrief ? "" : `Error: ${message}\n`}`);
   return 1;
+}
+
+/** Returns the end of the error for the unknown subcommand `arg`, which may be empty. */
+function adviceFor(arg: string, parent: Command): string {
+  const { replacements = {} } = parent;
+  if (Object.hasOwn(replacements, arg)) return `: use ${goQuote(replacements[arg]!)} instead`;
+
+  const near = suggestCommands(arg, parent);
+  if (near.length === 0) return "";
+  return `\n\nDid you mean this?\n${near.map((name) => `\t${name}\n`).join("")}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** `etclite init`, `join` and `leave`, and the commands of `utl` that use a cluster secret. */
 import { messageOf } from "../../lib/caught.ts";
 import { type Command, type CommandCall, type CommandOutput, runCommand } from "../flags/command.ts";
-import { bool, int, text } from "../flags/define-flag.ts";
+import { bool, text } from "../flags/define-flag.ts";
 
 /** Loads the implementation only when the command runs. It rejects with a message for the operator. */
 const action =
@@ -54,7 +54,7 @@ With --from-token, it rebuilds a lost cluster from its token and its backup, at 
         "The target of a continuous backup: s3://BUCKET/PREFIX, or a directory that all members share",
       ),
       text("witness", "The URL of the witness, for two members"),
-      text("witness-dir", 'The directory that "etclite utl cert" has written on the witness\'s server'),
+      text("witness-dir", 'The directory that "etclite ctl cert issue" has written on the witness\'s server'),
     ],
     run: action(() => import("./init.ts"), "init"),
   },
@@ -115,20 +115,6 @@ the members retire all earlier secrets and remove the evicted ones.`,
 
 const secretCommands: readonly Command[] = [
   {
-    use: "cert <user>",
-    short: "Issues ca.crt, USER.crt and USER.key from the cluster secret, and makes the cluster accept them",
-    checkArgs: (args) => (args.length === 1 ? undefined : `accepts 1 arg(s), received ${args.length}`),
-    flags: [
-      text("cluster-secret-file", "The cluster secret (default: that of --config-file)"),
-      configFile,
-      int("days", "Days until the certificate expires, or 0 for never", 3650n),
-      text("endpoints", "The members' client URLs, separated by commas (default: from --config-file)"),
-      bool("offline", 'Contact no member. The certificate is rejected until "etclite ctl cert add" adds it'),
-      text("out", "The directory for the files (default: USER)"),
-    ],
-    run: action(() => import("./cert.ts"), "cert"),
-  },
-  {
     use: "join-token",
     short: 'Prints the token for "etclite join", with the current secret, settings and members',
     flags: [configFile],
@@ -143,6 +129,7 @@ const secretCommands: readonly Command[] = [
 
 export const withSecretCommands = (utl: Command): Command => ({
   ...utl,
+  replacements: { cert: "etclite ctl cert issue" },
   commands: [...utl.commands!, ...secretCommands].sort((a, b) => (a.use < b.use ? -1 : 1)),
 });
 

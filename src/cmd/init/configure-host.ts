@@ -10,10 +10,10 @@ import { takeInventory } from "../../server/datadir/inventory.ts";
 import { membersFileOf, readMembersRecord } from "../../server/known-members.ts";
 import { type ClusterSetup, carriedFiles } from "../etcdctl/cluster-setup.ts";
 import { readHostConfig } from "../etcdctl/host-config.ts";
+import { createFiles, type NewFile, requireSameOrMissing } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { formatPlacements, isSamePlacement, type Placement, placementsOf, urlsOf } from "./addresses.ts";
 import { addContext } from "./context.ts";
-import { createFiles, type NewFile, requireSameOrMissing } from "./files.ts";
 import {
   grantServiceAccess,
   isUnitInstalled,

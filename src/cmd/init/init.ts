@@ -154,7 +154,7 @@ async function readWitnessFiles(dir: string): Promise<Record<string, string>> {
   const [keyName, ...others] = readdirSync(dir).filter((name) => name.endsWith(".key"));
   if (keyName === undefined || others.length > 0)
     throw new Error(
-      `--witness-dir: expected ca.crt, one USER.crt and one USER.key in ${dir}, from \`etclite utl cert USER\``,
+      `--witness-dir: expected ca.crt, one USER.crt and one USER.key in ${dir}, from \`etclite ctl cert issue USER\``,
     );
   const pair = await readPair(resolve(dir, keyName.replace(/key$/, "crt")), resolve(dir, keyName));
   return {

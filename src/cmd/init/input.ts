@@ -1,9 +1,6 @@
-/** What the commands read: this host's configuration file, and secrets on standard input. */
+/** What the commands read: secrets on standard input. */
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
-import { type HostConfig, readHostConfig } from "../etcdctl/host-config.ts";
 import { processIo } from "../etcdctl/io.ts";
-import type { CommandCall } from "../flags/command.ts";
-import { configFileOf } from "./configure-host.ts";
 import { decodeJoinToken, isPartialJoinToken } from "./join-token.ts";
 
 async function readHidden(what: string): Promise<string> {
@@ -30,6 +27,3 @@ export async function readTokenText(): Promise<string> {
   }
   return token;
 }
-
-export const readSettings = (call: CommandCall): HostConfig["settings"] =>
-  readHostConfig(configFileOf(call)).settings;

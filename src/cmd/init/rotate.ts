@@ -30,12 +30,12 @@ import {
   localMemberOf,
   readHostConfig,
 } from "../etcdctl/host-config.ts";
+import { replaceOwnedFile } from "../etcdctl/host-files.ts";
 import { memberNameOf, rotationProgressOf } from "../etcdctl/rotation-progress.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { configFileOf } from "./configure-host.ts";
 import { connectAsRoot } from "./connect.ts";
 import { printToken } from "./current-token.ts";
-import { replaceOwnedFile } from "./files.ts";
 import { stolenCredentials } from "./stolen-credentials.ts";
 
 /** A member waits up to 6 s for each peer that does not respond. */
@@ -155,7 +155,7 @@ async function start({ call, host, file }: Rotation, client: Client): Promise<vo
   await printToken(call);
   err(`Next, in any order:
 - On each other host, run "etclite join" and enter this token.
-- Replace each client's files with new ones from "etclite utl cert USER --out DIR".
+- Replace each client's files with new ones from "etclite ctl cert issue USER --out DIR".
 "etclite ctl status" lists what remains. Then run "etclite rotate --finish" on one host.
 `);
 }
@@ -245,7 +245,7 @@ function obstaclesToFinish(file: SecretFile, states: readonly MemberState[]): st
     ),
     ...oldUsers.map(
       (user) =>
-        `the user ${user} has an old certificate: replace each with its own files from \`etclite utl cert ${user} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
+        `the user ${user} has an old certificate: replace each with its own files from \`etclite ctl cert issue ${user} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
     ),
   ];
 }
@@ -399,7 +399,7 @@ function quorumLossMessage({ settings }: HostConfig, evicted: readonly string[])
   if (settings["witness"]) {
     return (
       `${names} has the witness's credentials, and could take over with its vote. Revoke them first (on a hub: \`etclite ctl cert revoke\`), ` +
-      "and replace this host's witness-cert and witness-key files (on a hub: `etclite utl cert USER --out DIR`). Then run this again with --force"
+      "and replace this host's witness-cert and witness-key files (on a hub: `etclite ctl cert issue USER --out DIR`). Then run this again with --force"
     );
   }
   return `the cluster has no quorum without ${names}. Run this again with --force, and then ${forcedStart}. Writes stop until then`;
@@ -426,7 +426,7 @@ function stepsAfterEviction(host: HostConfig, { kept, unlisted, keepsQuorum }: E
     needsForcedStart
       ? `There is no quorum: ${forcedStart}, and then remove that line.`
       : `The members complete the eviction by themselves: "etclite ctl status" then no longer lists the evicted host, unless that has not started since a restore: then use "etclite ctl member remove". If no leader is elected, see "Permanent quorum loss" in docs/operations/disaster-recovery.md.`,
-    'Restart each client with new files from "etclite utl cert USER --out DIR", including ca.crt.',
+    'Restart each client with new files from "etclite ctl cert issue USER --out DIR", including ca.crt.',
     'To replace the evicted host, run "etclite join --name NAME --start" with this token on a new one.',
     "Review the users, the roles and the data, and change all passwords and the secrets that are stored as values.",
     ...stolenCredentials(host).map(({ remedy }) => remedy),

@@ -23,6 +23,7 @@ import {
   localMemberOf,
   readHostConfig,
 } from "../etcdctl/host-config.ts";
+import { createFiles, replaceOwnedFile } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import {
   formatPlacements,
@@ -34,7 +35,6 @@ import {
 } from "./addresses.ts";
 import { configFileOf, hasData, initialClusterFor, parseConfig } from "./configure-host.ts";
 import { addContext } from "./context.ts";
-import { createFiles, replaceOwnedFile } from "./files.ts";
 import {
   grantServiceAccess,
   isUnitInstalled,

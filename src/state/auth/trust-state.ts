@@ -191,7 +191,7 @@ export class TrustState {
     }
     if (this.isRetired(secretId)) throw this.#retiredError(secretId);
     if (this.#revoked.has(serial)) {
-      const text = `the certificate ${serial} is revoked: issue a new one with \`etclite utl cert\``;
+      const text = `the certificate ${serial} is revoked: issue a new one with \`etclite ctl cert issue\``;
       throw rejection(GrpcCode.failedPrecondition, text);
     }
 

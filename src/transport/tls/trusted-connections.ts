@@ -171,11 +171,11 @@ export class TrustedConnections implements ConnectionTrust {
       return this.#side === "peer" ? "tls: this member's cluster secret is retired" : undefined;
 
     if (!this.#hasTrustedSecret(connection))
-      return `tls: the certificate is from the cluster secret ${secretId}, which is not trusted: run \`etclite join\` with the current token on a member, or \`etclite utl cert\` for a client`;
+      return `tls: the certificate is from the cluster secret ${secretId}, which is not trusted: run \`etclite join\` with the current token on a member, or \`etclite ctl cert issue\` for a client`;
 
     const needsListing = this.#side === "client" && !isCtl;
     if (needsListing && !this.#policy.isListed(serial, user))
-      return `tls: the certificate ${serial} of ${JSON.stringify(user)} is revoked, or was never added: issue a new one with \`etclite utl cert\``;
+      return `tls: the certificate ${serial} of ${JSON.stringify(user)} is revoked, or was never added: issue a new one with \`etclite ctl cert issue\``;
     return undefined;
   }
 

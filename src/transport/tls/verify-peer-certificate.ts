@@ -47,7 +47,7 @@ function otherSecretHint(socket: TLSSocket, ca: NonNullable<CaOption>): string {
   const hasSecret = authorities.some(({ subject }) => subject.endsWith(id));
   if (hasSecret) return "";
 
-  return ` (it comes from another cluster secret, with the ID ${id}: unless it was evicted, give the members one secret with \`etclite join\`, and clients files from \`etclite utl cert\`)`;
+  return ` (it comes from another cluster secret, with the ID ${id}: unless it was evicted, give the members one secret with \`etclite join\`, and clients files from \`etclite ctl cert issue\`)`;
 }
 
 /**

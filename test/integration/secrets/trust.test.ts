@@ -111,8 +111,7 @@ class Host {
 
   async issue(user: string, ...flags: string[]): Promise<Pems & { file: string }> {
     const dir = newPath(user);
-    const target = [`--cluster-secret-file=${this.secretFile}`, `--endpoints=${this.url}`];
-    await utl("cert", user, `--out=${dir}`, ...target, ...flags);
+    await this.ctl("cert", "issue", user, `--out=${dir}`, ...flags);
     const read = (name: string) => readFileSync(join(dir, name), "utf8");
     const file = join(dir, `${user}.crt`);
     return { ca: read("ca.crt"), cert: read(`${user}.crt`), key: read(`${user}.key`), file };
@@ -200,6 +199,11 @@ describe("a client certificate", () => {
     const watches = [await watchKey(host.client(leaked)), await watchKey(host.client(kept))];
     const idle = await host.openHttp1(leaked, "GET /version HTTP/1.1", /^HTTP\/1.1 200/);
     const webSocket = await host.openHttp1(leaked, upgrade, /^HTTP\/1.1 101/);
+    assert.match(
+      (await ctl(["cert", "issue", "root"])).err,
+      /needs the cluster secret.*--cluster-secret-file/,
+    );
+    await assert.rejects(utl("cert", "root"), /use "etclite ctl cert issue" instead/);
     assert.match((await host.tryCtl("cert", "revoke", "root")).err, /has 2 certificates/);
 
     await host.ctl("cert", "revoke", leaked.file);

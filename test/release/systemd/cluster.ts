@@ -42,7 +42,7 @@ const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
     for (const host of hosts) await host.must(production.take("systemctl start"));
     assert.match(await first.must(production.take(`${healthy}\n`)), /Any one member may stop/);
 
-    await first.must(production.take("utl cert app"));
+    await first.must(production.take("ctl cert issue app"));
     assert.match(await first.must(production.take("curl")), /^OK\n.*"value":"hello"/);
 
     for (const host of hosts) host.append(configFile, onShare(production.take("backup-to")));

@@ -47,7 +47,7 @@ const disableMethod = proposingMethod("AuthDisable", authDisable, "AuthDisableRe
 const disableHandler: RpcMethod["handler"] = (server, dependencies) => {
   if (!server.auth.isMandatory) return disableMethod.handler(server, dependencies);
   const text =
-    "etclite: authentication cannot be disabled with --cluster-secret-file; to act as root without its password, use `etclite utl cert root`";
+    "etclite: authentication cannot be disabled with --cluster-secret-file; to act as root without its password, use `etclite ctl cert issue root`";
   return unary((call) => call.fail(new EtcdError(GrpcCode.failedPrecondition, text)));
 };
 

@@ -48,7 +48,7 @@ export async function revoke(call: CtlCall): Promise<undefined> {
 
   await orExit(client.unary(revokeCertificate, { serial: found.serial }, call.timeout));
   call.io.out(
-    `Certificate ${found.serial} of ${found.user} revoked. To issue another: etclite utl cert ${found.user}\n`,
+    `Certificate ${found.serial} of ${found.user} revoked. To issue another: etclite ctl cert issue ${found.user}\n`,
   );
 }
 
@@ -68,6 +68,6 @@ async function readEntry(path: string) {
   try {
     return listEntryOf(new X509Certificate(pem));
   } catch {
-    return badArguments(`${path}: expected the file USER.crt from \`etclite utl cert\``);
+    return badArguments(`${path}: expected the file USER.crt from \`etclite ctl cert issue\``);
   }
 }

@@ -17,13 +17,27 @@ export const leaveCommand = (run: Runner): Command => ({
 
 const certCommand = (run: Runner): Command => ({
   use: "cert <subcommand>",
-  short: 'Manages the client certificates from "etclite utl cert"',
+  short: "Manages the client certificates of a cluster with a cluster secret",
   group,
   commands: [
     {
       use: "add <file>...",
       short: "Makes the cluster accept certificates that it does not list, even revoked ones",
       run: run(async () => (await import("../commands/cert.ts")).add),
+    },
+    {
+      use: "issue <user>",
+      short:
+        "Issues ca.crt, USER.crt and USER.key from the cluster secret, and makes the cluster accept them",
+      flags: [
+        int("days", "Days until the certificate expires, or 0 for never", 3650n),
+        bool(
+          "offline",
+          'Contact no member. The certificate is rejected until "etclite ctl cert add" adds it',
+        ),
+        text("out", "The directory for the files (default: USER)"),
+      ],
+      run: run(async () => (await import("../commands/cert-issue.ts")).issue),
     },
     {
       use: "list",

@@ -12,7 +12,7 @@ type Step = () => Promise<unknown>;
 /** A user without any permission observes the first host, with a password and on a phone. */
 async function observe(site: Site, text: RegExp, inject: Step, remedy: Step): Promise<void> {
   const [first] = site.hosts as [Host];
-  await first.must("etclite ctl user add viewer:word; etclite utl cert viewer");
+  await first.must("etclite ctl user add viewer:word; etclite ctl cert issue viewer");
   const status = "etclite ctl status --cacert viewer/ca.crt --user viewer:word";
   await using browser = await launchChromium();
   const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 390, height: 800 } });

@@ -19,7 +19,7 @@ const restart = "systemctl stop etclite; systemctl start --no-block etclite";
 export async function startPair(site: Site): Promise<[Host, Host, Host]> {
   const [hub, first, second] = [await site.host(9), await site.host(1), await site.host(2)];
   site.hosts.push(first, second);
-  await hub.must(witness.take("etclite init hub", "utl cert site-7"));
+  await hub.must(witness.take("etclite init hub", "ctl cert issue site-7"));
   copy(hub, first, "site-7");
   await second.must(witness.take("etclite join"), await first.must(witness.take("--witness-dir")));
   await first.must(witness.take("put greeting hello"));
@@ -38,7 +38,7 @@ export async function installOwnCa(site: Site): Promise<void> {
 export const guides: Record<string, (site: Site) => Promise<void>> = {
   async "three hosts, an application, a backup, a replaced host and a restore"(site) {
     const [first, , third] = await site.start();
-    await first.must(production.take("utl cert app"));
+    await first.must(production.take("ctl cert issue app"));
     const client = await site.host(8);
     copy(first, client, "app");
     assert.match(await client.must(production.take("curl")), /^OK\n.*"value":"hello"/);
@@ -68,11 +68,11 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
     const put = (dir: string) =>
       host.run(`etcdctl --endpoints https://localhost:2379 ${files(dir)} put /app/key v`);
     await host.must("etclite init; systemctl start etclite");
-    await host.must(`${production.take("utl cert app")}\nmv app leaked`);
+    await host.must(`${production.take("ctl cert issue app")}\nmv app leaked`);
     assert.equal((await put("leaked")).status, 0);
 
     await host.must("etclite ctl user delete app; etclite ctl role delete app");
-    await host.must(production.take("utl cert app"));
+    await host.must(production.take("ctl cert issue app"));
     assert.equal((await put("app")).status, 0);
     assert.notEqual((await put("leaked")).status, 0);
 
@@ -112,7 +112,7 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
   async "a site cannot fill the hub, and another site still fails over"(site) {
     const [first, second, hub] = await startPair(site);
     await hub.must(`echo 'quota-backend-bytes: 4194304' >> ${configFile}; systemctl restart etclite`);
-    await hub.must(witness.take("utl cert site-7").replaceAll("site-7", "site-8"));
+    await hub.must(witness.take("ctl cert issue site-7").replaceAll("site-7", "site-8"));
 
     const put = `etcdctl ${files("site-8", "site-8")} --endpoints 10.0.0.9:2379 put /witness/site-8/record`;
     await hub.must(`${put} small`);
@@ -172,7 +172,7 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
       `rm -r .config; sed -i 's/https/http/g; s/^cluster-secret/#&/' ${configFile}; ${restart}`,
     );
     await first.must(
-      `${ready}; etcdctl user add root:word; etcdctl auth enable; etclite utl cert app --offline --cluster-secret-file /etc/etclite/cluster-secret`,
+      `${ready}; etcdctl user add root:word; etcdctl auth enable; etclite ctl cert issue app --offline --cluster-secret-file /etc/etclite/cluster-secret`,
     );
     let flags = `--user root:word ${endpoints("http")}`;
     const roll = async (edit: string) => {

@@ -122,7 +122,7 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
 
   /** Issues files for the API server, and keeps a copy on the operator's host. */
   const issue = async (name: string) => {
-    await first.must(`etclite utl cert kube --out ${name}`);
+    await first.must(`etclite ctl cert issue kube --out ${name}`);
     cpSync(join(first.home, name), join(operator.home, name), { recursive: true });
     kube.install(first, name);
   };

@@ -41,7 +41,9 @@ async function requireLockedOut(thief: Host, member: Host): Promise<void> {
 export const rotation: Record<string, (site: Site) => Promise<void>> = {
   async "two rotations fail no request, and a running client keeps its lease"(site) {
     const [first, second, third] = await site.start();
-    await first.must(`${production.take("utl cert app")}\nln -s app current; etclite ctl user add web:word`);
+    await first.must(
+      `${production.take("ctl cert issue app")}\nln -s app current; etclite ctl user add web:word`,
+    );
     const app = `etcdctl ${all} ${files("current")}`;
     const lease = (await first.must(`${app} lease grant 9`)).split(" ")[1];
     await first.must(`${app} lease keep-alive ${lease} >> renewals 2> errors &`);
@@ -125,7 +127,7 @@ export const rotation: Record<string, (site: Site) => Promise<void>> = {
 
   async "an eviction while the remaining members are stopped"(site) {
     const [first, second, thief] = await site.start();
-    await first.must(production.take("utl cert app"));
+    await first.must(production.take("ctl cert issue app"));
     for (const host of [first, second]) await host.must("systemctl stop etclite");
     await second.must("etclite join", await first.must(evict));
     for (const host of [first, second]) await host.must("systemctl start --no-block etclite");
@@ -153,7 +155,7 @@ export const rotation: Record<string, (site: Site) => Promise<void>> = {
     const [first, thief, hub] = await startPair(site);
     assert.match(await rejection(first, "etclite rotate --evict node2"), /witness's credentials.*--force/);
 
-    await hub.must("etclite ctl cert revoke site-7; etclite utl cert site-7 --out /mnt/new");
+    await hub.must("etclite ctl cert revoke site-7; etclite ctl cert issue site-7 --out /mnt/new");
     await first.must(
       "cp /mnt/new/site-7.crt /etc/etclite/witness.crt; cp /mnt/new/site-7.key /etc/etclite/witness.key",
     );
@@ -166,7 +168,7 @@ export const rotation: Record<string, (site: Site) => Promise<void>> = {
     const host = await site.host(1);
     const oldToken = await host.must("etclite init node1=10.0.0.1 --backup-to /mnt/backup");
     await host.must(`echo backup-delay: 1s >> ${configFile}; systemctl start etclite`);
-    await host.must(`${production.take("utl cert app")}\ncp -r app /mnt/retired`);
+    await host.must(`${production.take("ctl cert issue app")}\ncp -r app /mnt/retired`);
     const token = await host.must(rotate);
     await host.must(`${issue}\ncp -r app-new /mnt/current; ${finish}`);
     await host.must("etclite ctl put /app/key confidential; systemctl stop etclite");
