@@ -20,7 +20,7 @@ describe("the catalog", () => {
   it("ignores other files", async () => {
     const backup = new TestBackup();
     await backup.target.create("notes/read.me", [], 0);
-    assert.deepEqual(await backup.windows(), []);
+    assert.deepEqual(await backup.chains(), []);
     await assert.rejects(backup.plan({}), /no snapshot/);
   });
 
@@ -29,8 +29,8 @@ describe("the catalog", () => {
     const first = backup.timeline({}, "snapshot 10", "entries 11-20", "entries 21-30");
     const second = backup.timeline({ parent: link(first, 30) }, "entries 31-40", "snapshot 35");
     backup.timeline({ parent: link(second, 40) }, "entries 41-50");
-    assert.deepEqual(await backup.windows(), ["10-50"]);
-    assert.deepEqual(await backup.windows(second), ["10-40"]);
+    assert.deepEqual(await backup.chains(), ["10-50"]);
+    assert.deepEqual(await backup.chains(second), ["10-40"]);
     for (const goal of [{}, revision(350), time(35), time(1000)])
       assert.equal(await backup.plan(goal), "35 31-40 41-50");
     for (const goal of [revision(100), revision(340), time(34)]) {
@@ -42,10 +42,10 @@ describe("the catalog", () => {
     const backup = new TestBackup();
     const first = backup.timeline({}, "snapshot 10", "entries 11-20", "entries 21-30", "snapshot 25");
     const second = backup.timeline({ parent: link(first, 20) }, "entries 21-24", "entries 25-28");
-    assert.deepEqual(await backup.windows(), ["10-30"]);
+    assert.deepEqual(await backup.chains(), ["10-30"]);
     assert.equal(await backup.plan({}, second), "10 11-20 21-24 25-28");
     backup.timeline({ parent: link(second, 28) }, "entries 29-40");
-    assert.deepEqual(await backup.windows(), ["10-40"]);
+    assert.deepEqual(await backup.chains(), ["10-40"]);
   });
 
   it("recognizes that upload with a key although it is not encrypted, and names a key that prevents the comparison", async () => {
@@ -59,7 +59,7 @@ describe("the catalog", () => {
       await target.remove(name);
       await target.create(name, [content], bytes);
     }
-    assert.equal(planRestore((await readCatalog(target)).histories, {}).window.to.index, 40);
+    assert.equal(planRestore((await readCatalog(target)).histories, {}).chain.to.index, 40);
     const { histories } = await readCatalog(new EncryptedTarget(backup.target, undefined));
     assert.throws(() => planRestore(histories, {}), new RegExp(`encrypted with key ${keys.ids[0]}`));
   });
@@ -90,7 +90,7 @@ describe("the catalog", () => {
     const backup = new TestBackup();
     const image = backup.timeline({}, "snapshot 10", "entries 11-20", "entries 21-22");
     backup.timeline({ parent: link(image, 20), log: "b" }, "entries 21-30");
-    assert.deepEqual(await backup.windows(), ["10-22", "10-30"]);
+    assert.deepEqual(await backup.chains(), ["10-22", "10-30"]);
     for (const goal of [{}, revision(210)]) await assert.rejects(backup.plan(goal), /separate histories/);
     for (const goal of [revision(150), revision(250)]) assert.match(await backup.plan(goal), /^10 11-20 /);
   });
@@ -99,7 +99,10 @@ describe("the catalog", () => {
     for (const later of [[], ["entries 21-22"]]) {
       const backup = new TestBackup();
       const source = backup.timeline({}, "snapshot 10", "entries 11-20", ...later);
-      backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, "snapshot 16 @100");
+      backup.timeline(
+        { generation: { id: "b", replaces: [link(source, 20)] }, log: "b" },
+        "snapshot 16 @100",
+      );
       if (later.length === 0) assert.equal(await backup.plan({}), "16");
       else await assert.rejects(backup.plan({}), /separate histories/);
       assert.match(await backup.plan(time(15)), /^10 11-20/);
@@ -109,7 +112,10 @@ describe("the catalog", () => {
   it("does not restore a later cluster for an earlier time because its clock was not set", async () => {
     const backup = new TestBackup();
     const source = backup.timeline({}, "snapshot 10", "entries 11-20");
-    backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, `snapshot 21 @${-year}`);
+    backup.timeline(
+      { generation: { id: "b", replaces: [link(source, 20)] }, log: "b" },
+      `snapshot 21 @${-year}`,
+    );
     assert.equal(await backup.plan({}), "21");
     await assert.rejects(backup.plan(time(15)), /separate histories/);
   });
@@ -120,7 +126,7 @@ describe("the catalog", () => {
       const first = backup.timeline({}, "snapshot 10", "entries 11-20");
       const jump = [`entries 21-30 @${wrong}`, `snapshot 30 @${wrong}`];
       backup.timeline({ parent: link(first, 20) }, ...jump, "entries 31-40", "entries 41-50");
-      assert.deepEqual(await backup.windows(), ["10-50"]);
+      assert.deepEqual(await backup.chains(), ["10-50"]);
       assert.equal(await backup.plan({}), "30 31-40 41-50");
       const anchorAt = async (seconds: number) =>
         planRestore(await backup.histories(), time(seconds)).anchorIndex;
@@ -140,7 +146,7 @@ describe("the catalog", () => {
     ];
     const first = backup.timeline({}, ...files);
     backup.timeline({ parent: link(first, 45), followsGap: true }, "entries 55-60", "snapshot 60");
-    assert.deepEqual(await backup.windows(), ["10-20 40-45 60-60"]);
+    assert.deepEqual(await backup.chains(), ["10-20 40-45 60-60"]);
     const { holes } = (await backup.histories())[0]!;
     assert.deepEqual(
       holes.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex]),
@@ -163,7 +169,7 @@ describe("the catalog", () => {
       "snapshot 30",
       "entries 31-40",
     );
-    assert.deepEqual(await backup.windows(), ["30-40"]);
+    assert.deepEqual(await backup.chains(), ["30-40"]);
   });
 
   it("bridges corrupt metadata with the copy in the child", async () => {
@@ -172,11 +178,11 @@ describe("the catalog", () => {
       const grandparent = link(backup.timeline({}, "snapshot 10", "entries 11-20"), 20);
       const middle = backup.timeline({ parent: grandparent }, "entries 21-30");
       backup.timeline({ parent: link(middle, 30), grandparent }, "entries 31-40");
-      backup.target.files.set(`${middle}/branch.json`, new TextEncoder().encode(text));
-      assert.deepEqual(await backup.windows(), ["10-40"]);
+      backup.target.files.set(`${middle}/timeline.json`, new TextEncoder().encode(text));
+      assert.deepEqual(await backup.chains(), ["10-40"]);
       assert.match(
         (await readCatalog(backup.target)).timelines.get(middle)!.infoError!,
-        /branch\.json: .* corrupt/,
+        /timeline\.json: .* corrupt/,
       );
     }
   });
@@ -189,24 +195,24 @@ describe("the catalog", () => {
       "entries 31-40",
       "snapshot 40",
     );
-    assert.deepEqual(await backup.windows(), ["10-20 40-40"]);
+    assert.deepEqual(await backup.chains(), ["10-20 40-40"]);
   });
 
   it("attaches a last timeline without metadata to the only timeline that it can continue", async () => {
     const backup = new TestBackup();
     const first = backup.timeline({}, "snapshot 10", "entries 11-20");
     backup.target.files.delete(
-      `${backup.timeline({ parent: link(first, 20) }, "entries 21-30")}/branch.json`,
+      `${backup.timeline({ parent: link(first, 20) }, "entries 21-30")}/timeline.json`,
     );
     assert.equal(await backup.plan({}), "10 11-20 21-30");
     backup.timeline({ log: "b" }, "snapshot 10", "entries 11-25");
-    assert.deepEqual(await backup.windows(), ["", "10-20", "10-25"]);
+    assert.deepEqual(await backup.chains(), ["", "10-20", "10-25"]);
   });
 
   it("does not present an earlier history as the latest when the later one has lost its snapshot", async () => {
     const backup = new TestBackup();
     const source = backup.timeline({}, "snapshot 10", "entries 11-20");
-    backup.timeline({ epoch: { id: "b", replaces: [link(source, 20)] }, log: "b" }, "entries 22-30");
+    backup.timeline({ generation: { id: "b", replaces: [link(source, 20)] }, log: "b" }, "entries 22-30");
     await assert.rejects(backup.plan({}), /has later entries and no snapshot; --to-revision 200 restores/);
     assert.equal(await backup.plan({}, source), "10 11-20");
     assert.equal(await backup.plan(time(15)), "10 11-20");

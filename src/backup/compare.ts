@@ -1,10 +1,10 @@
 /** Compares a member's data with the histories in its backup. Pure, and needs only the end of each history. */
 
 import type { RaftIndex } from "../lib/ids.ts";
-import { isFarAbove } from "../replication/raft/break-history.ts";
+import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
-import type { Checkpoint } from "./checkpoint.ts";
-import { epochOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
+import { generationOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
+import type { BackupPosition } from "./position.ts";
 import { describeTimeline, type TimelineLink } from "./timeline-file.ts";
 import { lastPointOf } from "./timelines.ts";
 
@@ -16,7 +16,7 @@ export interface Site {
 
 export interface LocalHistory {
   readonly site: Site;
-  readonly checkpoint: Checkpoint;
+  readonly position: BackupPosition;
   /** Undefined if the cluster ID derives from the flags alone, so that another cluster may have the same. */
   readonly uniqueClusterId?: string | undefined;
   readonly state: HistoryState;
@@ -32,7 +32,7 @@ export interface Comparison {
   readonly staleness: Staleness | undefined;
   /** The histories that continue the member's data, or end within it. */
   readonly own: readonly History[];
-  /** What a break in the member's history replaces. */
+  /** What a revision bump replaces. */
   readonly related: readonly History[];
 }
 
@@ -44,25 +44,25 @@ export const endOf = ({ tip, endIndex }: History): TimelineLink => ({
 });
 
 export function compareWithBackup(all: readonly History[], local: LocalHistory): Comparison {
-  const { checkpoint, state } = local;
-  const isChosen = state.epoch?.isChosen === true;
+  const { position, state } = local;
+  const isChosen = state.generation?.isChosen === true;
   const histories = all.filter(({ endIndex }) => endIndex > 0);
 
-  // If the break is in the backup already, this directory is a copy from before the first upload.
-  const afterBreak = inEpoch(histories, state.epoch?.id);
-  const isBreakUploaded = afterBreak.length > 0;
-  const own = isBreakUploaded ? afterBreak : ownHistories(histories, local);
+  // If the bump is in the backup already, this directory is a copy from before the first upload.
+  const afterBump = inGeneration(histories, state.generation?.id);
+  const isBumpUploaded = afterBump.length > 0;
+  const own = isBumpUploaded ? afterBump : ownHistories(histories, local);
 
   // Stryker disable next-line ArrayDeclaration: no timeline has the ID that the mutant adds
-  const replacedIds = checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
+  const replacedIds = position.generation?.replaces.map(({ timeline }) => timeline) ?? [];
   const sources = histories.filter(({ lineage }) =>
     lineage.some(({ timeline }) => replacedIds.includes(timeline.id)),
   );
   const related = relatedHistories(histories, [...own, ...sources], local.site, isChosen);
-  if (isChosen && !isBreakUploaded) return { staleness: undefined, own, related };
+  if (isChosen && !isBumpUploaded) return { staleness: undefined, own, related };
 
-  // A break raises the index and the revision, which would hide that the backup is ahead of the data before it.
-  const comparesEarlierEnd = isChosen || !isBreakUploaded;
+  // A bump raises the index and the revision, which would hide that the backup is ahead of the data before it.
+  const comparesEarlierEnd = isChosen || !isBumpUploaded;
   const end = (comparesEarlierEnd ? state.since : undefined) ?? local;
 
   const proof = findProof(histories, { own, related }, { ...local, ...end });
@@ -87,10 +87,11 @@ interface Proof extends Pick<Staleness, "requiredIndex"> {
 function findProof(
   histories: readonly History[],
   { own, related }: Pick<Comparison, "own" | "related">,
-  { checkpoint, index, revision, forcedRevision = Infinity }: LocalHistory,
+  { position, index, revision, forcedRevision = Infinity }: LocalHistory,
 ): Proof | undefined {
-  const epochs = [checkpoint.epoch, ...histories.map(epochOf)];
-  const isCurrent = (history: History) => !epochs.some((epoch) => isReplacedBy(history, epoch));
+  const generations = [position.generation, ...histories.map(generationOf)];
+  const isCurrent = (history: History) =>
+    !generations.some((generation) => isReplacedBy(history, generation));
   const current = related.filter(isCurrent);
 
   if (own.length === 0) {
@@ -105,11 +106,11 @@ function findProof(
   };
 
   if (!own.some(isCurrent)) {
-    const history = related.findLast((other) => own.some((one) => isReplacedBy(one, epochOf(other))));
+    const history = related.findLast((other) => own.some((one) => isReplacedBy(one, generationOf(other))));
 
-    // A follower's checkpoint can be older than a break that its data has passed.
-    const hasPassedBreak = own.every((one) => isFarAbove(revision, revisionOf(one)));
-    if (history && hasPassedBreak) return continuing([history]);
+    // A follower's position can be older than a bump that its data has passed.
+    const hasPassedBump = own.every((one) => isFarAbove(revision, revisionOf(one)));
+    if (history && hasPassedBump) return continuing([history]);
 
     const relation = "has replaced the history of this data";
     return history && { history, relation, requiredIndex: Number.MAX_SAFE_INTEGER };
@@ -123,23 +124,23 @@ function findProof(
   return continuing(own.filter(isCurrent));
 }
 
-const inEpoch = (histories: readonly History[], id: string | undefined): History[] =>
-  id ? histories.filter((history) => epochOf(history)?.id === id) : [];
+const inGeneration = (histories: readonly History[], id: string | undefined): History[] =>
+  id ? histories.filter((history) => generationOf(history)?.id === id) : [];
 
-/** Takes the closest match. The epoch still identifies a history after retention has removed the checkpoint's timeline. */
+/** Takes the closest match. The generation still identifies a history after retention has removed the position's timeline. */
 export function ownHistories(
   histories: readonly History[],
   // Stryker disable next-line StringLiteral: no cluster has either ID
-  { checkpoint, uniqueClusterId = "" }: Pick<LocalHistory, "checkpoint" | "uniqueClusterId">,
+  { position, uniqueClusterId = "" }: Pick<LocalHistory, "position" | "uniqueClusterId">,
 ): History[] {
-  const { written, epoch } = checkpoint;
-  const hasCheckpoint = Boolean(written || epoch);
+  const { written, generation } = position;
+  const hasPosition = Boolean(written || generation);
 
   const matches = [
     histories.filter(({ tip }) => tip.id === written?.timeline),
     histories.filter(({ lineage }) => lineage.some(({ timeline }) => timeline.id === written?.timeline)),
-    inEpoch(histories, epoch?.id),
-    histories.filter(({ tip }) => !hasCheckpoint && tip.info?.clusterId === uniqueClusterId),
+    inGeneration(histories, generation?.id),
+    histories.filter(({ tip }) => !hasPosition && tip.info?.clusterId === uniqueClusterId),
   ];
   return matches.find((found) => found.length > 0) ?? [];
 }
@@ -167,7 +168,7 @@ export function relatedHistories(
   // The iteration also visits the histories that it adds.
   for (const known of related) {
     for (const other of histories) {
-      const isLinked = isReplacedBy(known, epochOf(other)) || isReplacedBy(other, epochOf(known));
+      const isLinked = isReplacedBy(known, generationOf(other)) || isReplacedBy(other, generationOf(known));
       if (isLinked) related.add(other);
     }
   }

@@ -23,7 +23,7 @@ const content = new Uint8Array(Buffer.alloc(70_000, "marker"));
 
 function setKeyId(stored: MemoryTarget, keyId: string | undefined): void {
   const info = { clusterId: "1", memberId: "2", memberName: "m", beginMs: 0, parent: undefined, keyId };
-  stored.files.set(`${timeline}/branch.json`, encodeTimelineFile(info));
+  stored.files.set(`${timeline}/timeline.json`, encodeTimelineFile(info));
 }
 
 /** A timeline whose snapshot and entries file are encrypted with key A. */
@@ -97,7 +97,7 @@ describe("EncryptedTarget", () => {
     const stored = await encrypted();
     setKeyId(stored, b.ids[0]);
     assert.deepEqual(await readAll(new EncryptedTarget(stored, a), snapshot), content);
-    stored.files.delete(`${timeline}/branch.json`);
+    stored.files.delete(`${timeline}/timeline.json`);
     assert.deepEqual(await readAll(new EncryptedTarget(stored, a), snapshot), content);
   });
 

@@ -1,8 +1,8 @@
-/** A history is a timeline with its ancestors. This file derives its restorable windows and its holes from log positions. */
+/** A history is a timeline with its ancestors. This file derives its restorable chains and its holes from log positions. */
 
 import type { RecoveryPoint } from "./names.ts";
 import type { LogSource, SnapshotFile } from "./read-files.ts";
-import type { Epoch } from "./timeline-file.ts";
+import type { Generation } from "./timeline-file.ts";
 import { lastPointOf, type Segment, type Timeline } from "./timelines.ts";
 
 export interface LineagePart {
@@ -11,8 +11,8 @@ export interface LineagePart {
   readonly through: number;
 }
 
-/** A snapshot and the unbroken entries after it. Every recovery point in a window can be restored. */
-export interface Window {
+/** A snapshot and the unbroken entries after it. Every recovery point in a chain can be restored. */
+export interface Chain {
   readonly from: RecoveryPoint;
   readonly to: RecoveryPoint;
   /** In log order; at least one. */
@@ -32,10 +32,10 @@ export interface History {
   readonly tip: Timeline;
   /** Oldest first; the last part is the tip. */
   readonly lineage: readonly LineagePart[];
-  /** In log order, as are `segments`, `windows` and `holes`. */
+  /** In log order, as are `segments`, `chains` and `holes`. */
   readonly snapshots: readonly SnapshotFile[];
   readonly segments: readonly Segment[];
-  readonly windows: readonly Window[];
+  readonly chains: readonly Chain[];
   readonly holes: readonly Hole[];
   /** The last index in any file, restorable or not; 0 without files. */
   readonly endIndex: number;
@@ -55,13 +55,13 @@ export function historyOf(lineage: readonly LineagePart[]): History {
     (end, { last }) => Math.max(end, last.index),
     lastPointOf({ snapshots, segments })?.index ?? 0,
   );
-  const windows = windowsOf(snapshots, segments);
+  const chains = chainsOf(snapshots, segments);
   const holes = holesOf(lineage, snapshots, segments);
-  return { tip: lineage.at(-1)!.timeline, lineage, snapshots, segments, windows, holes, endIndex };
+  return { tip: lineage.at(-1)!.timeline, lineage, snapshots, segments, chains, holes, endIndex };
 }
 
-function windowsOf(snapshots: readonly SnapshotFile[], segments: readonly Segment[]): Window[] {
-  const windows: {
+function chainsOf(snapshots: readonly SnapshotFile[], segments: readonly Segment[]): Chain[] {
+  const chains: {
     from: RecoveryPoint;
     to: RecoveryPoint;
     snapshots: SnapshotFile[];
@@ -69,26 +69,26 @@ function windowsOf(snapshots: readonly SnapshotFile[], segments: readonly Segmen
   }[] = [];
   let next = 0;
   for (const snapshot of snapshots) {
-    let window = windows.at(-1);
-    if (window === undefined || snapshot.index > window.to.index) {
-      window = { from: snapshot, to: snapshot, snapshots: [], segments: [] };
-      windows.push(window);
+    let chain = chains.at(-1);
+    if (chain === undefined || snapshot.index > chain.to.index) {
+      chain = { from: snapshot, to: snapshot, snapshots: [], segments: [] };
+      chains.push(chain);
     }
-    window.snapshots.push(snapshot);
+    chain.snapshots.push(snapshot);
     // A later snapshot at the same index shows that nothing was written in between.
-    if (snapshot.index === window.to.index && snapshot.atMs > window.to.atMs) window.to = snapshot;
+    if (snapshot.index === chain.to.index && snapshot.atMs > chain.to.atMs) chain.to = snapshot;
 
-    // The window grows by each segment that follows it without a gap.
+    // The chain grows by each segment that follows it without a gap.
     for (; next < segments.length; next++) {
       const segment = segments[next]!;
-      if (segment.first.firstIndex > window.to.index + 1) break;
-      if (segment.last.index <= window.to.index) continue;
+      if (segment.first.firstIndex > chain.to.index + 1) break;
+      if (segment.last.index <= chain.to.index) continue;
 
-      window.segments.push(segment);
-      window.to = segment.last;
+      chain.segments.push(segment);
+      chain.to = segment.last;
     }
   }
-  return windows;
+  return chains;
 }
 
 /** Entries before the first snapshot are not checked: retention deletes a snapshot before its entries. */
@@ -117,18 +117,18 @@ function holesOf(
   return holes;
 }
 
-export const epochOf = ({ lineage }: History): Epoch | undefined =>
-  lineage.findLast(({ timeline }) => timeline.info?.epoch)?.timeline.info?.epoch;
+export const generationOf = ({ lineage }: History): Generation | undefined =>
+  lineage.findLast(({ timeline }) => timeline.info?.generation)?.timeline.info?.generation;
 
 /** False if the history has grown since: both clusters have then been running. */
-export const isReplacedBy = ({ tip, endIndex }: History, epoch: Epoch | undefined): boolean =>
-  epoch?.replaces.some(({ timeline, index }) => timeline === tip.id && index >= endIndex) === true;
+export const isReplacedBy = ({ tip, endIndex }: History, generation: Generation | undefined): boolean =>
+  generation?.replaces.some(({ timeline, index }) => timeline === tip.id && index >= endIndex) === true;
 
 export const withoutReplaced = (histories: readonly History[]): History[] =>
-  histories.filter((history) => !histories.some((other) => isReplacedBy(history, epochOf(other))));
+  histories.filter((history) => !histories.some((other) => isReplacedBy(history, generationOf(other))));
 
-/** The total size of a window's files. */
-export const bytesOf = ({ snapshots, segments }: Window): number =>
+/** The total size of a chain's files. */
+export const bytesOf = ({ snapshots, segments }: Chain): number =>
   [...snapshots, ...segments].reduce((sum, { bytes }) => sum + bytes, 0);
 
 export const describeHole = ({ firstIndex, lastIndex, before }: Hole): string =>

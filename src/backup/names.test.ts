@@ -14,7 +14,7 @@ describe("names of a backup's files", () => {
 
   it("round-trip", () => {
     const names: readonly [BackupFileName, string][] = [
-      [{ kind: "metadata", timeline }, "branch.json"],
+      [{ kind: "metadata", timeline }, "timeline.json"],
       [
         { kind: "snapshot", timeline, ...point },
         "snapshot-0000000000001234-0000000000000099-0001798052400123.db",
@@ -33,11 +33,11 @@ describe("names of a backup's files", () => {
   it("do not match other files", () => {
     const number = "0000000000000001";
     for (const name of [
-      "branch.json",
-      `${timeline}/branch.json.part`,
-      `x${timeline}/branch.json`,
-      `a/${timeline}/branch.json`,
-      `20261323T190506Z-00000abc/branch.json`,
+      "timeline.json",
+      `${timeline}/timeline.json.part`,
+      `x${timeline}/timeline.json`,
+      `a/${timeline}/timeline.json`,
+      `20261323T190506Z-00000abc/timeline.json`,
       `${timeline}/snapshot-${number}-${number}.db`,
       `${timeline}/snapshot-${number}-${number}-1.db`,
       `${timeline}/snapshot-9999999999999999-${number}-${number}.db`,

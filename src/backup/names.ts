@@ -43,7 +43,7 @@ const idSource = String.raw`\d{4}(?:0[1-9]|1[0-2])[0-3]\dT[0-2]\d[0-5]\d[0-5]\dZ
 const numberSource = String.raw`-(\d{16})`;
 const idPattern = new RegExp(`^${idSource}$`);
 const filePattern = new RegExp(
-  `^(${idSource})/(?:branch\\.json|(?:snapshot|entries${numberSource})${numberSource.repeat(3)}\\.(db|log))$`,
+  `^(${idSource})/(?:timeline\\.json|(?:snapshot|entries${numberSource})${numberSource.repeat(3)}\\.(db|log))$`,
 );
 
 export const isTimelineId = (text: string): boolean => idPattern.test(text);
@@ -53,7 +53,7 @@ const numbers = (...values: readonly number[]): string =>
 
 export function formatName(name: BackupFileName): string {
   const { timeline } = name;
-  if (name.kind === "metadata") return `${timeline}/branch.json`;
+  if (name.kind === "metadata") return `${timeline}/timeline.json`;
   const { index, revision, atMs } = name;
   if (name.kind === "snapshot") return `${timeline}/snapshot-${numbers(index, revision, atMs)}.db`;
   return `${timeline}/entries-${numbers(name.firstIndex, index, revision, atMs)}.log`;

@@ -2,7 +2,7 @@
 
 import type { Revision } from "../lib/ids.ts";
 import { type Catalog, forkIndexOf, historyEndingAt, listErrorsOf } from "./catalog.ts";
-import { describeHole, type History, type Window, withoutReplaced } from "./histories.ts";
+import { type Chain, describeHole, type History, withoutReplaced } from "./histories.ts";
 import type { RecoveryPoint } from "./names.ts";
 import type { SnapshotFile } from "./read-files.ts";
 import { describeWriter } from "./timeline-file.ts";
@@ -16,7 +16,7 @@ export interface Goal {
 
 export interface RestorePlan {
   readonly history: History;
-  readonly window: Window;
+  readonly chain: Chain;
   /** The snapshots from which the goal can be reached, best first; at least one. */
   readonly snapshots: readonly SnapshotFile[];
   /** Entries up to this index precede the goal whatever their time labels are. */
@@ -33,14 +33,14 @@ export class NoRecoveryPointError extends Error {
 
 /** @throws NoRecoveryPointError, also if the goal is after the last restorable point and the backup once held later ones. */
 export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
-  const histories = all.filter(({ windows }) => windows.length > 0);
+  const histories = all.filter(({ chains }) => chains.length > 0);
   if (histories.length === 0) throw new NoRecoveryPointError("the backup has no snapshot");
   if (goal.revision !== undefined) return planRevision(histories, goal.revision);
 
   const plan = goal.atMs === undefined ? planLatest(histories) : planTime(histories, goal.atMs);
-  const { to } = plan.window;
-  const isAfterWindow = goal.atMs === undefined || (plan.anchorIndex === to.index && goal.atMs > to.atMs);
-  if (!isAfterWindow) return plan;
+  const { to } = plan.chain;
+  const isAfterChain = goal.atMs === undefined || (plan.anchorIndex === to.index && goal.atMs > to.atMs);
+  if (!isAfterChain) return plan;
 
   const loss = gapAfter(plan) ?? strandedAfter(all, plan);
   if (loss === undefined) return plan;
@@ -66,7 +66,7 @@ export function candidateHistories(
   if (listError !== undefined) {
     throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
   }
-  if (candidates.every(({ windows }) => windows.length === 0)) {
+  if (candidates.every(({ chains }) => chains.length === 0)) {
     throw new Error(`${location} has no recovery points: is it the target of --backup-to?`);
   }
   return candidates;
@@ -89,30 +89,30 @@ export function planAutomaticRestore(
 
 function planLatest(histories: readonly History[]): RestorePlan {
   const history = onlyOne(withoutReplaced(histories));
-  const window = history.windows.at(-1)!;
-  return planIn(history, window, window.to.index);
+  const chain = history.chains.at(-1)!;
+  return planIn(history, chain, chain.to.index);
 }
 
-/** Names a history with later revisions than the plan's window and no snapshot. It may be the one that the operator wants. */
-export function strandedAfter(histories: readonly History[], { window }: RestorePlan): string | undefined {
-  const isStranded = ({ windows, segments }: History) =>
-    windows.length === 0 && segments.some(({ last }) => last.revision > window.to.revision);
+/** Names a history with later revisions than the plan's chain and no snapshot. It may be the one that the operator wants. */
+export function strandedAfter(histories: readonly History[], { chain }: RestorePlan): string | undefined {
+  const isStranded = ({ chains, segments }: History) =>
+    chains.length === 0 && segments.some(({ last }) => last.revision > chain.to.revision);
   const tip = withoutReplaced(histories).find(isStranded)?.tip;
   if (tip === undefined) return undefined;
 
   return tip.infoError ?? `timeline ${tip.id} has later entries and no snapshot`;
 }
 
-function planIn(history: History, window: Window, anchorIndex: number): RestorePlan {
-  const snapshots = window.snapshots.filter(({ index }) => index <= anchorIndex).reverse();
-  return { history, window, snapshots, anchorIndex };
+function planIn(history: History, chain: Chain, anchorIndex: number): RestorePlan {
+  const snapshots = chain.snapshots.filter(({ index }) => index <= anchorIndex).reverse();
+  return { history, chain, snapshots, anchorIndex };
 }
 
 /**
  * Returns the recovery points that the catalog knows without reading files, in log order. Time labels ascend
  * between adjacent points.
  */
-function knownPoints({ from, snapshots, segments }: Window): RecoveryPoint[] {
+function knownPoints({ from, snapshots, segments }: Chain): RecoveryPoint[] {
   const files = segments
     .flatMap(({ first, last }) => [first, last])
     .filter(({ index }) => index > from.index);
@@ -121,19 +121,19 @@ function knownPoints({ from, snapshots, segments }: Window): RecoveryPoint[] {
 
 function planRevision(histories: readonly History[], revision: Revision): RestorePlan {
   const plans = histories.flatMap((history) => {
-    const window = history.windows.findLast(
+    const chain = history.chains.findLast(
       ({ from, to }) => from.revision <= revision && revision <= to.revision,
     );
-    if (window === undefined) return [];
+    if (chain === undefined) return [];
 
-    const snapshot = window.snapshots.findLast((file) => file.revision <= revision)!;
-    return [planIn(history, window, snapshot.index)];
+    const snapshot = chain.snapshots.findLast((file) => file.revision <= revision)!;
+    return [planIn(history, chain, snapshot.index)];
   });
 
   const [plan, ...alternatives] = plans;
   if (plan === undefined) {
-    const known = histories.flatMap(({ windows }) =>
-      windows.map(({ from, to }) => `${from.revision} to ${to.revision}`),
+    const known = histories.flatMap(({ chains }) =>
+      chains.map(({ from, to }) => `${from.revision} to ${to.revision}`),
     );
     throw new NoRecoveryPointError(
       `revision ${revision} is not in the backup, which has revisions ${known.join(", ")}`,
@@ -141,7 +141,7 @@ function planRevision(histories: readonly History[], revision: Revision): Restor
   }
 
   // Histories that fork only after the revision restore the same state. Among any others, the operator must choose.
-  const reachedIndex = knownPoints(plan.window).find((point) => point.revision >= revision)!.index;
+  const reachedIndex = knownPoints(plan.chain).find((point) => point.revision >= revision)!.index;
   const forksEarlier = (history: History) => reachedIndex > (forkIndexOf(plan.history, history) ?? -1);
   const rivals = alternatives.map(({ history }) => history).filter(forksEarlier);
   onlyOne([plan.history, ...rivals]);
@@ -153,7 +153,7 @@ function planRevision(histories: readonly History[], revision: Revision): Restor
  * point with the closest label that is not after `atMs`, and compares labels only from there on.
  */
 function planTime(histories: readonly History[], atMs: number): RestorePlan {
-  const pointsOf = ({ windows }: History) => windows.flatMap(knownPoints);
+  const pointsOf = ({ chains }: History) => chains.flatMap(knownPoints);
   const started = histories.filter((history) => pointsOf(history).some((point) => point.atMs <= atMs));
   if (started.length === 0) {
     const firstMs = histories.flatMap(pointsOf).reduce((min, point) => Math.min(min, point.atMs), Infinity);
@@ -165,22 +165,22 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
   // A history that continued after `atMs` was not replaced by then. Its successor's labels come from a clock that was not set yet.
   const current = withoutReplaced(started);
   const history = onlyOne(
-    started.filter((one) => current.includes(one) || one.windows.at(-1)!.to.atMs > atMs),
+    started.filter((one) => current.includes(one) || one.chains.at(-1)!.to.atMs > atMs),
   );
 
   const anchor = pointsOf(history)
     .filter((point) => point.atMs <= atMs)
     .reduce((best, point) => (point.atMs >= best.atMs ? point : best));
-  const at = history.windows.findLastIndex(({ from }) => from.index <= anchor.index);
-  const window = history.windows[at]!;
-  const next = history.windows[at + 1];
+  const at = history.chains.findLastIndex(({ from }) => from.index <= anchor.index);
+  const chain = history.chains[at]!;
+  const next = history.chains[at + 1];
 
-  const isAfterWindow = anchor.index === window.to.index && atMs > window.to.atMs;
-  if (isAfterWindow && next !== undefined) {
-    const gap = `has no recovery points between ${timeText(window.to)} and ${timeText(next.from)}`;
+  const isAfterChain = anchor.index === chain.to.index && atMs > chain.to.atMs;
+  if (isAfterChain && next !== undefined) {
+    const gap = `has no recovery points between ${timeText(chain.to)} and ${timeText(next.from)}`;
     throw new NoRecoveryPointError(`the backup ${gap}, so ${timeText({ atMs })} cannot be restored`);
   }
-  return planIn(history, window, anchor.index);
+  return planIn(history, chain, anchor.index);
 }
 
 /** @throws NoRecoveryPointError that lists the choices if there are several histories. */
@@ -189,8 +189,8 @@ function onlyOne(histories: readonly History[]): History {
 
   const keyError = histories.find((history) => history.keyError)?.keyError;
   const cause = keyError ? `${keyError}. Without that key, ` : "";
-  const choices = histories.map(({ tip, windows }) => {
-    const { to } = windows.at(-1)!;
+  const choices = histories.map(({ tip, chains }) => {
+    const { to } = chains.at(-1)!;
     const writer = tip.info === undefined ? "" : ` (${describeWriter(tip.info)})`;
     return `--timeline ${tip.id}${writer}, whose latest revision is ${to.revision} at ${timeText(to)}`;
   });
@@ -199,12 +199,12 @@ function onlyOne(histories: readonly History[]): History {
   );
 }
 
-/** Why the changes after the plan's window are unknown. Undefined if the window is the end of its history. */
-export function gapAfter({ history, window }: RestorePlan): string | undefined {
-  const hole = history.holes.find(({ firstIndex }) => firstIndex === window.to.index + 1);
+/** Why the changes after the plan's chain are unknown. Undefined if the chain is the end of its history. */
+export function gapAfter({ history, chain }: RestorePlan): string | undefined {
+  const hole = history.holes.find(({ firstIndex }) => firstIndex === chain.to.index + 1);
   if (hole !== undefined) return describeHole(hole);
 
-  const next = history.windows.find(({ from }) => from.index > window.to.index);
+  const next = history.chains.find(({ from }) => from.index > chain.to.index);
   return next && `the backup has no recovery points until ${timeText(next.from)}`;
 }
 

@@ -8,7 +8,7 @@ import { BackupTargetError } from "./target.ts";
 import { link, TestBackup } from "./testing/test-backup.ts";
 
 const replacing = (timeline: string, index: number) => ({
-  epoch: { id: `after ${timeline}`, replaces: [link(timeline, index)] },
+  generation: { id: `after ${timeline}`, replaces: [link(timeline, index)] },
 });
 
 const listed = async ({ target }: TestBackup) => replacedHistories(await readCatalog(target));
@@ -83,7 +83,7 @@ describe("replaced histories", () => {
     const [replaced] = await listed(backup);
     const bytesBefore = sizeOf(backup);
     await removeAll(backup);
-    assert.deepEqual(await backup.windows(), ["10-25"]);
+    assert.deepEqual(await backup.chains(), ["10-25"]);
     assert.equal(bytesBefore - sizeOf(backup), replaced!.bytes);
   });
 });

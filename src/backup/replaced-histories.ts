@@ -1,6 +1,6 @@
 /** Finds the histories that a restore or a forced start has replaced, and their files. Only an operator deletes them. See DESIGN.md. */
 import { type Catalog, historyEndingAt } from "./catalog.ts";
-import { epochOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
+import { generationOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
 import { formatName } from "./names.ts";
 import { filesOf, runAhead } from "./read-files.ts";
 import type { BackupTarget } from "./target.ts";
@@ -22,12 +22,12 @@ interface ExclusivePart {
   readonly neededThrough: number | undefined;
 }
 
-const replaces = (later: History, earlier: History): boolean => isReplacedBy(earlier, epochOf(later));
+const replaces = (later: History, earlier: History): boolean => isReplacedBy(earlier, generationOf(later));
 
 /** Lists the replaced histories in an order in which they can be deleted, without any of them becoming current again. */
 export function replacedHistories(catalog: Catalog): ReplacedHistory[] {
   const { histories } = catalog;
-  const current = withoutReplaced(histories).filter(({ windows }) => windows.length > 0);
+  const current = withoutReplaced(histories).filter(({ chains }) => chains.length > 0);
 
   // The iteration also visits the histories that it adds.
   const successors = new Map(current.map((history) => [history, history]));

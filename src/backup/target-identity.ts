@@ -1,7 +1,7 @@
 /** Distinguishes a member's backup directory from whatever else appears at its path, such as an empty mount point. See DESIGN.md. */
 import { join, resolve } from "node:path";
-import type { Checkpoint, TargetIdentity } from "./checkpoint.ts";
 import { formatName } from "./names.ts";
+import type { BackupPosition, TargetIdentity } from "./position.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
 /** Only the marker's name counts, so that `touch` can create it. It is hidden, so that it survives `rm -r target/*`. */
@@ -31,25 +31,25 @@ export async function readIdentity(target: BackupTarget, newId: string): Promise
 }
 
 /**
- * Returns the identity to keep in the checkpoint, and creates the marker in a directory that is new to this member.
+ * Returns the identity to keep in the position, and creates the marker in a directory that is new to this member.
  * @throws BackupTargetError if the member has used this path, and the directory has neither its marker nor its last timeline.
  */
 export async function confirmIdentity(
   target: BackupTarget,
   directory: string,
-  checkpoint: Checkpoint,
+  position: BackupPosition,
   newId: () => string,
 ): Promise<TargetIdentity> {
   if (directory === "") return { directory, id: "" };
 
-  const known = checkpoint.target;
+  const known = position.target;
   const hasUsedPath = known?.directory === directory && Boolean(known.id);
   const expectedId = hasUsedPath ? known.id : undefined;
   if (expectedId !== undefined) {
     const hasMarker = await target.has(markerPrefix + expectedId);
     if (hasMarker) return { directory, id: expectedId };
 
-    const hasTimeline = await hasKnownTimeline(target, checkpoint);
+    const hasTimeline = await hasKnownTimeline(target, position);
     if (!hasTimeline) throw otherDirectoryError(directory, expectedId);
   }
 
@@ -66,15 +66,15 @@ export async function confirmIdentity(
 export async function requireIdentity(
   target: BackupTarget,
   directory: string,
-  checkpoint: Checkpoint,
+  position: BackupPosition,
 ): Promise<void> {
-  const known = checkpoint.target;
+  const known = position.target;
   if (known?.directory !== directory) return;
 
   const hasMarker = await target.has(markerPrefix + known.id);
   if (hasMarker) return;
 
-  const hasTimeline = await hasKnownTimeline(target, checkpoint);
+  const hasTimeline = await hasKnownTimeline(target, position);
   if (!hasTimeline) throw otherDirectoryError(directory, known.id);
 }
 
@@ -86,8 +86,11 @@ const otherDirectoryError = (directory: string, id: string): BackupTargetError =
   );
 
 /** Whether the target has the timeline that this member last wrote or, before its first upload, one that its restore has replaced. */
-async function hasKnownTimeline(target: BackupTarget, { written, epoch }: Checkpoint): Promise<boolean> {
-  const replaced = epoch?.replaces ?? [];
+async function hasKnownTimeline(
+  target: BackupTarget,
+  { written, generation }: BackupPosition,
+): Promise<boolean> {
+  const replaced = generation?.replaces ?? [];
   const known = written ? [written] : replaced;
 
   for (const { timeline } of known) {

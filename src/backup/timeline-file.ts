@@ -1,4 +1,4 @@
-/** A timeline's metadata, stored as `branch.json`: its writer, its parent and its retention settings. Written before its other files. */
+/** A timeline's metadata, stored as `timeline.json`: its writer, its parent and its retention settings. Written before its other files. */
 import { EarlierFormatError } from "../lib/earlier-format-error.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { formatName, isTimelineId } from "./names.ts";
@@ -10,11 +10,11 @@ export interface TimelineLink {
   readonly index: RaftIndex;
 }
 
-/** The span between two breaks in a cluster's history, such as restores and forced starts. */
-export interface Epoch {
+/** The timelines that a cluster writes until its data is restored or its revision is bumped. As in Litestream, that starts the next one. */
+export interface Generation {
   /** Random. */
   readonly id: string;
-  /** The ends of the histories that the break has replaced. One that grows afterwards belongs to a cluster that still runs. */
+  /** The ends of the histories that this generation has replaced. One that grows afterwards belongs to a cluster that still runs. */
   readonly replaces: readonly TimelineLink[];
 }
 
@@ -34,7 +34,7 @@ export interface TimelineInfo {
   readonly grandparent?: TimelineLink | undefined;
   /** The writer could not continue the parent's entries and started with a snapshot. */
   readonly followsGap?: boolean | undefined;
-  readonly epoch?: Epoch | undefined;
+  readonly generation?: Generation | undefined;
   /** The key that encrypts the timeline's other files (keys.ts). Undefined if they are not encrypted. */
   readonly keyId?: string | undefined;
   /** The writer's `--backup-retention` and `--backup-snapshot-interval`. */
@@ -57,20 +57,20 @@ const version = 2;
 
 /** A link as it is stored. */
 export const linkToJson = (link: TimelineLink | undefined) =>
-  link && { branch: link.timeline, index: link.index };
+  link && { timeline: link.timeline, index: link.index };
 
 /** Returns undefined unless `value` is a valid result of `linkToJson`. */
 export function linkFromJson(value: unknown): TimelineLink | undefined {
-  const { branch, index } = (value ?? {}) as Record<string, unknown>;
-  const isValid = typeof branch === "string" && isTimelineId(branch) && Number.isSafeInteger(index);
-  return isValid ? { timeline: branch, index: index as RaftIndex } : undefined;
+  const { timeline, index } = (value ?? {}) as Record<string, unknown>;
+  const isValid = typeof timeline === "string" && isTimelineId(timeline) && Number.isSafeInteger(index);
+  return isValid ? { timeline: timeline, index: index as RaftIndex } : undefined;
 }
 
-export const epochToJson = (epoch: Epoch | undefined) =>
-  epoch && { id: epoch.id, replaces: epoch.replaces.map(linkToJson) };
+export const generationToJson = (generation: Generation | undefined) =>
+  generation && { id: generation.id, replaces: generation.replaces.map(linkToJson) };
 
-export function epochFromJson({ epoch }: Record<string, unknown>): Epoch | undefined {
-  const { id, replaces } = (epoch ?? {}) as Record<string, unknown>;
+export function generationFromJson({ generation }: Record<string, unknown>): Generation | undefined {
+  const { id, replaces } = (generation ?? {}) as Record<string, unknown>;
   if (typeof id !== "string" || !Array.isArray(replaces)) return undefined;
   return { id, replaces: replaces.flatMap((link) => linkFromJson(link) ?? []) };
 }
@@ -82,7 +82,7 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
     begun: new Date(beginMs).toISOString(),
     parent: linkToJson(info.parent) ?? null,
     grandparent: linkToJson(info.grandparent),
-    epoch: epochToJson(info.epoch),
+    generation: generationToJson(info.generation),
   };
   return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
 }
@@ -124,7 +124,7 @@ function decode(text: string, description: string): TimelineInfo | undefined {
     parent,
     grandparent: linkFromJson(fields["grandparent"]),
     followsGap: fields["followsGap"] === true,
-    epoch: epochFromJson(fields),
+    generation: generationFromJson(fields),
     keyId: typeof keyId === "string" ? keyId : undefined,
     retentionMs: duration(fields["retentionMs"]),
     snapshotIntervalMs: duration(fields["snapshotIntervalMs"]),

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Prng } from "../lib/prng.ts";
 import { randomSeed } from "../lib/testing/random-seed.ts";
-import { currentLines } from "../server/audit/timelines.ts";
+import { currentLines } from "../server/audit/segments.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 
 describe("audit log lookup", () => {

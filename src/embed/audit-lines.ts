@@ -1,5 +1,5 @@
 /**
- * Finds audit records by revision. Revisions never decrease within a file, because a new timeline starts a new file, so each
+ * Finds audit records by revision. Revisions never decrease within a file, because a new segment starts a new file, so each
  * lookup is a binary search.
  */
 import { type FileHandle, open } from "node:fs/promises";
@@ -7,13 +7,13 @@ import { gzipped, listLogFiles } from "../lib/runtime/rotated-files.ts";
 
 /** Matches the end of a line that has a revision. A JSON record never contains a raw line feed. */
 const lineEnd = /"revision":(\d+)\}\n/g;
-const markerLine = /^.*"timeline_start":\d+\}$/m;
+const markerLine = /^.*"start_revision":\d+\}$/m;
 /** Longer than any match of `lineEnd`. */
 const overlapBytes = 64;
 const readBytes = 32 * 1024;
 
 /**
- * Returns the input of `currentLines`, in the order written: for each file its timeline marker, its change records for
+ * Returns the input of `currentLines`, in the order written: for each file its segment marker, its change records for
  * `revisions`, and `{"revision":N}` for its last revision. Compressed files cannot be searched and are skipped.
  * Rejects with the system's error.
  */
@@ -60,7 +60,7 @@ class AuditFile {
     return buffer.toString("latin1", 0, bytesRead);
   }
 
-  /** The `timeline_start` line at the head of the file, if there is one. */
+  /** The `start_revision` line at the head of the file, if there is one. */
   async marker(): Promise<string[]> {
     return markerLine.exec(await this.#read(0))?.slice(0, 1) ?? [];
   }

@@ -84,11 +84,11 @@ describe("the file of --audit-log", () => {
     for (let start = 0; start < 4; start++) {
       const { log, write, close } = await open(`--audit-log=${own}`);
       if (start === 0) write(1);
-      else log.timelineStarts(7);
+      else log.segmentStarts(7);
       await close();
     }
     assert.equal(readdirSync(join(dir, "restore")).filter((name) => name.startsWith("audit-")).length, 1);
-    assert.equal(JSON.parse(readFileSync(own, "utf8")).timeline_start, 7);
+    assert.equal(JSON.parse(readFileSync(own, "utf8")).start_revision, 7);
   });
 
   it("is named in the error if it cannot be opened", async () => {

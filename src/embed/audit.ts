@@ -9,7 +9,7 @@ import { findMissingDisk, requireDisks } from "../lib/runtime/mounts.ts";
 import type { LogRotation } from "../lib/runtime/rotating-file.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { AuditLog } from "../server/audit/audit-log.ts";
-import { parseRecord, unknownStart } from "../server/audit/timelines.ts";
+import { parseRecord, unknownStart } from "../server/audit/segments.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 import { type AuditOutput, DeferredOutput } from "./deferred-output.ts";
 
@@ -21,7 +21,7 @@ const denialFileBytesMax = 10 * 1024 * 1024;
 const denialBackupsMax = 4;
 /** Rate limit for denial records when they share an output with change records. */
 const sharedDenialsPerSecond = 10;
-/** A file that holds only a `timeline_start` marker is shorter than this. */
+/** A file that holds only a `start_revision` marker is shorter than this. */
 const markerBytesMax = 128;
 
 export interface OpenAudit {
@@ -58,15 +58,15 @@ export async function openAudit(
   };
   const isStream = /^(stdout|stderr)$|^\/(dev\/(std|fd\/)|proc\/)/.test(path);
   const missing = isStream ? undefined : await findMissingDisk([dirname(path)]);
-  /** Set if a timeline has started while the file that must be rotated for it was out of reach. */
-  let hasMissedTimeline = false;
+  /** Set if a segment has started while the file that must be rotated for it was out of reach. */
+  let hasMissedSegment = false;
   const open = (file: string, onDropped: (lines: number) => void, limits: LogRotation): AuditOutput => {
     if (missing === undefined) return openOutput(file, onDropped, limits);
     return new DeferredOutput({
       cause: missing,
       open: () => requireDisks([dirname(file)]).then(() => openOutput(file, onDropped, limits)),
       onOpen(lines) {
-        if (file === path && hasMissedTimeline) log.timelineStarts(unknownStart);
+        if (file === path && hasMissedSegment) log.segmentStarts(unknownStart);
         if (lines > 0) onDropped(lines);
       },
     });
@@ -87,7 +87,7 @@ export async function openAudit(
     wallMs: () => systemClock.wallMs(),
     linesAt: async (revisions) => (isFile ? auditLinesAt(path, revisions) : []),
     startFile(revision) {
-      hasMissedTimeline = problemOf(changes) !== undefined;
+      hasMissedSegment = problemOf(changes) !== undefined;
       return isFile ? startFile(path, changes, revision) : revision > 1;
     },
   });
@@ -130,7 +130,7 @@ function startFile(path: string, output: AuditOutput, revision: number): boolean
   const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   if (size === 0) return revision > 1;
   // A member that keeps restarting before its first election must not rotate its history away.
-  if (size < markerBytesMax && parseRecord(readFileSync(path, "utf8"))?.timeline_start === revision)
+  if (size < markerBytesMax && parseRecord(readFileSync(path, "utf8"))?.start_revision === revision)
     return false;
   output.rotate();
   return true;

@@ -12,7 +12,7 @@ import { lockDir } from "../lib/runtime/dir-lock.ts";
 import { exists } from "../lib/runtime/exists.ts";
 import { requireDisks } from "../lib/runtime/mounts.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
-import { compareAtStart, readCheckpoint } from "../recovery/ask-backup.ts";
+import { compareAtStart, readPosition } from "../recovery/ask-backup.ts";
 import type { Comparison, RestoreFailure } from "../recovery/facts.ts";
 import type { Supervised } from "../recovery/host.ts";
 import type { WaitStep } from "../recovery/steps.ts";
@@ -81,9 +81,9 @@ export class BackupRecovery {
   }
 
   async replace(revisionMin: number): Promise<Supervised<RestoreFailure>> {
-    const checkpoint = await readCheckpoint(this.#environment.config);
+    const position = await readPosition(this.#environment.config);
     // The member may be able to serve without the restore, so it does not wait for the target.
-    return this.#whileUnchanged((control) => this.#restore(control, { checkpoint, revisionMin }, false));
+    return this.#whileUnchanged((control) => this.#restore(control, { position, revisionMin }, false));
   }
 
   wait({ data, reason, forMs }: WaitStep): Promise<Supervised<"timed out">> {
@@ -204,15 +204,15 @@ export class BackupRecovery {
   /** Runs `task` until an operator has replaced or chosen the member's data. */
   async #whileUnchanged<Result>(run: Task<Result>): Promise<Supervised<Result>> {
     const { member, storeId } = await takeInventory(this.#dirs);
-    const chosenEpoch = async () => {
+    const chosenGeneration = async () => {
       const state = await readHistoryState(member).catch(() => undefined);
-      return state?.kind === "new epoch" ? state.epoch.id : undefined;
+      return state?.kind === "new generation" ? state.generation.id : undefined;
     };
-    const epochBefore = await chosenEpoch();
+    const generationBefore = await chosenGeneration();
 
     const hasData = async () => {
-      const epoch = await chosenEpoch();
-      const isChosen = epoch !== undefined && epoch !== epochBefore;
+      const generation = await chosenGeneration();
+      const isChosen = generation !== undefined && generation !== generationBefore;
       return this.#hasNewData(isChosen ? undefined : storeId);
     };
     return this.#supervise(run, hasData);

@@ -4,12 +4,12 @@ import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
 import type { BackupSource, RecoveryPointList } from "../api/grpc/method.ts";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
-import { decodeCheckpoint } from "../backup/checkpoint.ts";
 import { enqueue, requireWritable } from "../backup/directory-target.ts";
 import type { EncryptedTarget } from "../backup/encrypted-target.ts";
 import { bytesOf } from "../backup/histories.ts";
 import { keyIdReader } from "../backup/keys.ts";
 import { openTarget } from "../backup/open-target.ts";
+import { decodePosition } from "../backup/position.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { directoryOf, requireIdentity } from "../backup/target-identity.ts";
 import { backupRecords, recordedSecretIds } from "../backup/trust-records.ts";
@@ -33,8 +33,8 @@ import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
 export interface Backups extends BackupSource {
-  /** The encoded checkpoint, for peers. Empty until the writer has started. */
-  readonly checkpoint: () => string;
+  /** The encoded position, for peers. Empty until the writer has started. */
+  readonly position: () => string;
   readonly trustRecords: BackupRecords;
   start(running: BackedUp): Promise<BackupWriter>;
 }
@@ -52,7 +52,7 @@ interface BackedUp {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly hooks: MemberHooks;
-  readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
+  readonly peerPort: Pick<PeerPort, "backupPositionOf"> | undefined;
 }
 
 /** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
@@ -62,7 +62,7 @@ export async function openBackups(config: Config): Promise<Backups> {
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
   return {
-    checkpoint: () => writer?.checkpointText ?? "",
+    position: () => writer?.positionText ?? "",
     progress: () => writer?.progress,
     trustRecords: trustRecordsOf(config, target.inner, () => writer),
     listRecoveryPoints() {
@@ -85,13 +85,13 @@ function trustRecordsOf(
   writer: () => BackupWriter | undefined,
 ): BackupRecords {
   const records = backupRecords(target);
-  const checkpoint = () => decodeCheckpoint(writer()!.checkpointText);
+  const position = () => decodePosition(writer()!.positionText);
   const requireTarget = async () => {
-    if (writer() !== undefined) await requireIdentity(target, directoryOf(backupTo), checkpoint());
+    if (writer() !== undefined) await requireIdentity(target, directoryOf(backupTo), position());
   };
   return {
     location: records.location,
-    isWriter: () => writer()?.progress !== undefined && checkpoint().written !== undefined,
+    isWriter: () => writer()?.progress !== undefined && position().written !== undefined,
     secretIds: () => requireTarget().then(() => recordedSecretIds(target)),
     load: (file) => requireTarget().then(() => records.load(file)),
     save: (file, facts) => requireTarget().then(() => records.save(file, facts)),
@@ -100,15 +100,15 @@ function trustRecordsOf(
 
 async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointList> {
   const { histories, timelines } = await readCatalog(target);
-  const windows = histories.flatMap(({ tip, windows }) =>
-    windows.map((window) => ({
+  const windows = histories.flatMap(({ tip, chains }) =>
+    chains.map((chain) => ({
       timeline: tip.id,
-      fromMs: BigInt(Math.floor(window.from.atMs)),
-      toMs: BigInt(Math.floor(window.to.atMs)),
-      fromRevision: BigInt(window.from.revision),
-      toRevision: BigInt(window.to.revision),
-      snapshots: BigInt(window.snapshots.length),
-      sizeBytes: BigInt(bytesOf(window)),
+      fromMs: BigInt(Math.floor(chain.from.atMs)),
+      toMs: BigInt(Math.floor(chain.to.atMs)),
+      fromRevision: BigInt(chain.from.revision),
+      toRevision: BigInt(chain.to.revision),
+      snapshots: BigInt(chain.snapshots.length),
+      sizeBytes: BigInt(bytesOf(chain)),
     })),
   );
   const corrupt = [...timelines.values()].flatMap(({ infoError }) => infoError ?? []);
@@ -119,12 +119,12 @@ async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointLi
 export const isInDataDir = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
   !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
 
-async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
+async function peerPositions(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
   if (peerPort === undefined) return [];
   const { leader } = server.log;
   const { cluster, isLeader } = server;
   const peers = cluster.members().filter(({ id }) => id !== cluster.localId && (isLeader || id === leader));
-  const responses = await Promise.allSettled(peers.map((peer) => peerPort.backupCheckpointOf(peer)));
+  const responses = await Promise.allSettled(peers.map((peer) => peerPort.backupPositionOf(peer)));
   return responses.flatMap((response) => (response.status === "fulfilled" ? response.value : []));
 }
 
@@ -193,9 +193,9 @@ async function startWriter(
       textFileAt(join(memberDirOf(resolve(config.dataDir)), names.recoveryPoints)),
       `${memberId} in ${clusterId}`,
     ),
-    checkpoint: textFileAt(join(memberDirOf(resolve(config.dataDir)), names.checkpoint)),
+    position: textFileAt(join(memberDirOf(resolve(config.dataDir)), names.backupPosition)),
     history: backupHistoryOf({ config, target, server, hooks }),
-    peerCheckpoints: () => peerCheckpoints(server, peerPort),
+    peerPositions: () => peerPositions(server, peerPort),
     member: { clusterId, memberId, ...timelineSettingsOf(config) },
     clock: systemClock,
     logger: logger.at("backup"),

@@ -23,7 +23,7 @@ import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
-import { recordBreak } from "../server/datadir/history-state.ts";
+import { recordBump } from "../server/datadir/history-state.ts";
 import { memberDirOf } from "../server/datadir/layout.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
 import { type DataDir, openData, openExistingData, recordForcedStart } from "../server/datadir/open-data.ts";
@@ -264,7 +264,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   server.availability.watch(() => ports.clientPorts.setAbsence(server.availability.absence));
   fillInPorts(clientUrls, ports.clientPorts.numbers);
   registerTransportMetrics(metrics, ports.clients, logger.problems);
-  await peerPort?.open(server, backups?.checkpoint);
+  await peerPort?.open(server, backups?.position);
   const background = startBackground({ ...startup, server, tls, monitor, trust, trustBackup });
   shutdown.defer(() => background.stop());
   shutdown.defer(() => health.set(false));
@@ -393,7 +393,7 @@ function serverOptions(
     validate: auto && peerPort && ((local, isForced) => auto.validate(local, peerPort.finder, isForced)),
     ...(memberDir !== undefined && {
       checkBackup: hooks.beforeRaft,
-      onBreak: (made) => recordBreak(memberDir, made),
+      onBump: (made) => recordBump(memberDir, made),
       onForce: (state) => recordForcedStart(memberDir, state),
     }),
     clock: faults?.clock ?? systemClock,

@@ -100,13 +100,13 @@ export class PeerPort {
     return this.#transport;
   }
 
-  /** Requests a peer's backup checkpoint. Rejects if the peer does not respond. */
-  backupCheckpointOf(member: Member): Promise<string> {
-    return this.#transport!.backupCheckpoint(member);
+  /** Requests a peer's backup position. Rejects if the peer does not respond. */
+  backupPositionOf(member: Member): Promise<string> {
+    return this.#transport!.backupPosition(member);
   }
 
   /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
-  async open(server: LocalMember, backupCheckpoint?: () => string): Promise<void> {
+  async open(server: LocalMember, backupPosition?: () => string): Promise<void> {
     const { config, logger, tls } = this.#options;
     const transport = this.#transport!;
     transport.serve(server);
@@ -116,7 +116,7 @@ export class PeerPort {
       member: server,
       clock: systemClock,
       logger,
-      backupCheckpoint,
+      backupPosition,
     });
     const allowsHost = peerHostCheck(config, () => server.cluster.members());
     const { requestBytes, anonymousBytes } = memoryBudgetOf(config);

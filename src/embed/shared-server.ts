@@ -1,7 +1,7 @@
 /** Creates a server that replicates through a shared log. */
 import { openSharedMember, type SharedMemberOptions } from "../replication/shared/bootstrap.ts";
 import type { SharedLog } from "../replication/shared/shared-log.ts";
-import { unknownStart } from "../server/audit/timelines.ts";
+import { unknownStart } from "../server/audit/segments.ts";
 import { EtcdServer } from "../server/etcd-server.ts";
 import type { RaftServerOptions } from "../server/raft-server.ts";
 import type { EtcdServerOptions } from "../server/server-options.ts";
@@ -19,8 +19,8 @@ export async function createSharedServer(options: SharedServerOptions): Promise<
   const { diskSpace = new DiskSpaceMonitor(clock, logger, []) } = options;
   const { state, connect } = await openSharedMember({ ...options, logger: logger.at("shared-log") });
   const { appliedIndex, revision } = stores.current.position;
-  if (prepared.isNew) audit?.timelineStarts(unknownStart);
-  else await audit?.timelineResumes(revision + Math.max(0, prepared.endIndex - appliedIndex));
+  if (prepared.isNew) audit?.segmentStarts(unknownStart);
+  else await audit?.segmentResumes(revision + Math.max(0, prepared.endIndex - appliedIndex));
   const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
   const settings = { ...options.settings, isStoreCache: true };
   return new EtcdServer(

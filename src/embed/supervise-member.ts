@@ -20,7 +20,7 @@ import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recov
 import type { VoterData } from "../replication/raft/bootstrap.ts";
 import {
   type HistoryState,
-  newEpochId,
+  newGenerationId,
   readHistoryState,
   writeHistoryState,
 } from "../server/datadir/history-state.ts";
@@ -89,7 +89,7 @@ async function checkBootstrapSettings(config: Config): Promise<void> {
 
 class MemberHost implements RecoveryHost<RunningMember> {
   readonly clock = systemClock;
-  readonly newEpochId = newEpochId;
+  readonly newGenerationId = newGenerationId;
   readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly #options: SuperviseOptions;
@@ -172,7 +172,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const history = await readHistoryState(this.#memberDir);
     if (this.#backup !== undefined) return { history, backup: "configured" } as const;
 
-    const hadBackup = await exists(join(this.#memberDir, names.checkpoint));
+    const hadBackup = await exists(join(this.#memberDir, names.backupPosition));
     return { history, backup: hadBackup ? "former" : "none" } as const;
   }
 

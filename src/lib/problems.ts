@@ -35,7 +35,7 @@ const problemKinds = {
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),
-  restore: warning("run `etclite utl backups --verify`; see docs/operations/backup.md"),
+  restore: warning("run `etclite utl drill --all`; see docs/operations/backup.md"),
   configuration: warning("see docs/operations/migrating-from-etcd.md"),
   "audit-log": warning("free space on the disk of the audit log, or use a faster one"),
   memory: warning(

@@ -1,10 +1,10 @@
 /** Reads the backup and compares it with a member's data. Changes nothing. Loaded only with `--backup-to`. */
 import { join } from "node:path";
 import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
-import { type Checkpoint, decodeCheckpoint } from "../backup/checkpoint.ts";
 import { compareWithBackup, endOf, type LocalHistory, revisionOf } from "../backup/compare.ts";
 import { fingerprintOf } from "../backup/fingerprint.ts";
 import type { History } from "../backup/histories.ts";
+import { type BackupPosition, decodePosition } from "../backup/position.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { parseInitialCluster } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
@@ -23,15 +23,15 @@ export interface BackupQuery {
   readonly history: HistoryState;
 }
 
-type Position = Pick<VoterData, "index" | "revision" | "memberNames" | "clusterId">;
+type ComparedData = Pick<VoterData, "index" | "revision" | "memberNames" | "clusterId">;
 
 /** An unmounted share looks like this. */
 const emptyTarget = "the target is empty";
 
-/** A missing or corrupt file gives an empty checkpoint. */
-export async function readCheckpoint(config: Config): Promise<Checkpoint> {
-  const path = join(memberDirOf(dirsOf(config).dataDir), names.checkpoint);
-  return (await readState(nodeDisk, path, decodeCheckpoint)).value ?? {};
+/** A missing or corrupt file gives an empty position. */
+export async function readPosition(config: Config): Promise<BackupPosition> {
+  const path = join(memberDirOf(dirsOf(config).dataDir), names.backupPosition);
+  return (await readState(nodeDisk, path, decodePosition)).value ?? {};
 }
 
 /**
@@ -70,23 +70,23 @@ export async function compareAtStart(
 }
 
 /** Compares the data of a leader that is about to start a timeline. @throws BackupTargetError if the target cannot be read. */
-export async function compareBeforeUpload(query: BackupQuery, data: Position): Promise<Comparison> {
+export async function compareBeforeUpload(query: BackupQuery, data: ComparedData): Promise<Comparison> {
   const local = await localHistoryOf(query, data);
 
-  // An epoch must name every history that it replaces.
-  const endsOnly = query.history.epoch === undefined;
+  // A generation must name every history that it replaces.
+  const endsOnly = query.history.generation === undefined;
   const { histories } = await readCatalog(query.target, { skipSizes: true, endsOnly });
   return summaryOf(compareWithBackup(histories, local));
 }
 
-async function localHistoryOf({ config, history }: BackupQuery, data: Position): Promise<LocalHistory> {
+async function localHistoryOf({ config, history }: BackupQuery, data: ComparedData): Promise<LocalHistory> {
   const listedNames = parseInitialCluster(config.initialCluster).keys();
   return {
     site: {
       memberNames: [config.name, ...listedNames, ...data.memberNames],
       tokenDigest: tokenDigest("backup", config.initialClusterToken),
     },
-    checkpoint: await readCheckpoint(config),
+    position: await readPosition(config),
     uniqueClusterId: config.initialClusterState === "auto" ? formatId(data.clusterId) : undefined,
     state: history,
     index: data.index,
@@ -94,8 +94,8 @@ async function localHistoryOf({ config, history }: BackupQuery, data: Position):
   };
 }
 
-function hasLostBackup(histories: readonly History[], { checkpoint }: LocalHistory): boolean {
-  const hasHadBackup = checkpoint.written !== undefined || checkpoint.epoch !== undefined;
+function hasLostBackup(histories: readonly History[], { position }: LocalHistory): boolean {
+  const hasHadBackup = position.written !== undefined || position.generation !== undefined;
   return hasHadBackup && histories.length === 0;
 }
 

@@ -1,5 +1,5 @@
 /** Holds back a leader's backup writer until the loop has compared the member with its backup. Loaded only with `--backup-to`. */
-import { encodeCheckpoint } from "../backup/checkpoint.ts";
+import { encodePosition } from "../backup/position.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { BackupDependencies } from "../backup/writer/dependencies.ts";
 import type { Config } from "../config/config.ts";
@@ -8,7 +8,7 @@ import { nodeDisk } from "../lib/runtime/disk.ts";
 import { inSync, readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
 import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
-import { compareBeforeUpload, readCheckpoint } from "./ask-backup.ts";
+import { compareBeforeUpload, readPosition } from "./ask-backup.ts";
 import type { MemberHooks } from "./host.ts";
 
 interface BackedUpMember {
@@ -42,14 +42,14 @@ export function backupHistoryOf({
 
     const isSoleVoter = cluster.voters().length === 1;
     const { leaseEnds } = server;
-    const epoch = await hooks.beforeUpload({ history, comparison, revision, leaseEnds, isSoleVoter });
-    if (epoch !== undefined) {
-      const checkpoint = encodeCheckpoint({ target: (await readCheckpoint(config)).target, epoch });
-      await replaceFile(nodeDisk, memberDir, names.checkpoint, checkpoint);
+    const generation = await hooks.beforeUpload({ history, comparison, revision, leaseEnds, isSoleVoter });
+    if (generation !== undefined) {
+      const position = encodePosition({ target: (await readPosition(config)).target, generation });
+      await replaceFile(nodeDisk, memberDir, names.backupPosition, position);
     }
 
     await clear();
-    return epoch !== undefined;
+    return generation !== undefined;
   };
 
   return { beforeUpload, clear };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { jumpRevisions } from "../lib/ids.ts";
-import { type HistoryState, inSync, newEpoch } from "../server/datadir/history-state.ts";
+import { type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";
 import { decide } from "./decide.ts";
 import type { BackupState, Facts, PendingUpload } from "./facts.ts";
 import { preview } from "./preview.ts";
@@ -28,17 +28,17 @@ const raised = 100 + jumpRevisions;
 const serve = {
   action: "serve",
   requiredIndex: 0,
-  mustBreak: false,
+  mustBump: false,
   backupRevision: 0,
-  breakState: "uncompared",
+  bumpState: "uncompared",
 };
 const disabled = (wasUsed: boolean): BackupState => ({ state: "disabled", wasUsed });
 
-/** The member has broken its history at revision 100 without a comparison. */
-const broken = (isChosen: boolean): HistoryState => ({
+/** The member has bumped its revision at revision 100 without a comparison. */
+const bumped = (isChosen: boolean): HistoryState => ({
   kind: "uncompared",
   since: { ...since, idleRevision: raised },
-  epoch: { id: "new", isChosen, backupRevision: 0 },
+  generation: { id: "new", isChosen, backupRevision: 0 },
 });
 
 describe("decide, for a sole voter that has loaded its data", () => {
@@ -49,14 +49,14 @@ describe("decide, for a sole voter that has loaded its data", () => {
     assert.deepEqual(decide(factsOf(loaded(), { history: behind })), ask(15_000));
   });
 
-  it("serves current data, and would start an epoch above the backup if it is forced", () => {
+  it("serves current data, and would start a generation above the backup if it is forced", () => {
     const step = decide(factsOf(loaded(), { backup: current }));
-    assert.deepEqual(step, { ...serve, backupRevision: 100, breakState: "new epoch" });
+    assert.deepEqual(step, { ...serve, backupRevision: 100, bumpState: "new generation" });
   });
 
   it("closes stale data and records why, or keeps it if the policy says so", () => {
     const next = { state: "stale", reason };
-    const history = { ...behind, epoch: undefined };
+    const history = { ...behind, generation: undefined };
     assert.deepEqual(decide(factsOf(loaded(), { backup: ahead })), { action: "close", next, history });
 
     const kept = decide(factsOf(loaded(), { backup: ahead, policy: { onStale: "keep" } }));
@@ -71,7 +71,7 @@ describe("decide, for a sole voter that has loaded its data", () => {
   });
 
   it("records where its data ended at the first start without a comparison", () => {
-    const history = { ...uncompared, epoch: undefined };
+    const history = { ...uncompared, generation: undefined };
     const warning = { kind: "uncompared", reason: "no response" };
     assert.deepEqual(decide(factsOf(loaded(), { backup: silent })), { action: "record", history, warning });
     assert.deepEqual(decide(factsOf(loaded(), { backup: disabled(true) })), {
@@ -86,13 +86,13 @@ describe("decide, for a sole voter that has loaded its data", () => {
     assert.deepEqual(decide(factsOf(loaded(), { backup: disabled(false) })), serve);
   });
 
-  it("serves stale data only if it has accepted writes after a break that no operator chose", () => {
+  it("serves stale data only if it has accepted writes after a bump that no operator chose", () => {
     const action = (history: HistoryState, revision: number) =>
       preview(factsOf(loaded({ revision }), { history, backup: ahead })).step.action;
 
-    assert.equal(action(broken(false), raised + 1), "serve");
-    assert.equal(action(broken(false), raised), "wait");
-    assert.equal(action(broken(true), raised + 1), "wait");
+    assert.equal(action(bumped(false), raised + 1), "serve");
+    assert.equal(action(bumped(false), raised), "wait");
+    assert.equal(action(bumped(true), raised + 1), "wait");
     assert.equal(action(uncompared, 101), "wait");
   });
 
@@ -101,29 +101,29 @@ describe("decide, for a sole voter that has loaded its data", () => {
       preview(factsOf(loaded({ revision }), { history, backup })).step;
     const related = [historyTo(300), historyTo(200)];
 
-    assert.deepEqual(stepOf(newEpoch("new"), { ...current, related }), {
+    assert.deepEqual(stepOf(newGeneration("new"), { ...current, related }), {
       ...serve,
-      mustBreak: true,
+      mustBump: true,
       backupRevision: 300,
     });
-    assert.deepEqual(stepOf(newEpoch("new", 200), silent), {
+    assert.deepEqual(stepOf(newGeneration("new", 200), silent), {
       ...serve,
-      mustBreak: true,
+      mustBump: true,
       backupRevision: 200,
     });
-    assert.deepEqual(stepOf(newEpoch("new", 200), silent, raised), { ...serve, backupRevision: 200 });
-    assert.deepEqual(stepOf(newEpoch("new"), { ...current, related: [] }), serve);
+    assert.deepEqual(stepOf(newGeneration("new", 200), silent, raised), { ...serve, backupRevision: 200 });
+    assert.deepEqual(stepOf(newGeneration("new"), { ...current, related: [] }), serve);
   });
 
   it("raises forked data above the backup once, without asking it", () => {
     const history = { kind: "forked", backupRevision: 200 } as const;
-    const forked = { ...serve, backupRevision: 200, breakState: "forked" };
-    assert.deepEqual(decide(factsOf(loaded(), { history })), { ...forked, mustBreak: true });
+    const forked = { ...serve, backupRevision: 200, bumpState: "forked" };
+    assert.deepEqual(decide(factsOf(loaded(), { history })), { ...forked, mustBump: true });
     assert.deepEqual(decide(factsOf(loaded({ revision: raised }), { history })), forked);
   });
 
   it("never replaces or repairs the data, and repeats no revision of a backup that it has seen", () => {
-    const histories = [inSync, uncompared, behind, broken(true), broken(false), newEpoch("new", 200)];
+    const histories = [inSync, uncompared, behind, bumped(true), bumped(false), newGeneration("new", 200)];
     const situations = histories.flatMap((history) =>
       [current, ahead, silent].map((backup) => ({ history, backup })),
     );
@@ -136,7 +136,7 @@ describe("decide, for a sole voter that has loaded its data", () => {
 
           assert.ok(step.action === "serve" || step.action === "wait", context);
           const repeatsRevision =
-            step.action === "serve" && !step.mustBreak && backup === ahead && revision <= 200;
+            step.action === "serve" && !step.mustBump && backup === ahead && revision <= 200;
           assert.ok(!repeatsRevision, context);
         }
       }
@@ -148,7 +148,7 @@ describe("decide, for a member of a cluster", () => {
   const watch = { action: "watch", forMs: 1_000 };
   const free = { action: "require", index: 0 };
   const waiting = starting({ requiredIndex: 20 });
-  const clusterBehind = { ...behind, epoch: undefined, isSoleVoter: false } as HistoryState;
+  const clusterBehind = { ...behind, generation: undefined, isSoleVoter: false } as HistoryState;
 
   it("starts at once, but stays out of elections if it has a backup to compare with", () => {
     const stepOf = (changes: Parameters<typeof factsOf>[1]) => decide(factsOf(loaded(clusterVoter), changes));
@@ -198,18 +198,18 @@ describe("decide, for a member of a cluster", () => {
     assert.deepEqual(step, { action: "require", index: 20 });
   });
 
-  it("forgets the verdict when it has joined, but not an epoch that the backup has yet to learn of", () => {
+  it("forgets the verdict when it has joined, but not a generation that the backup has yet to learn of", () => {
     const joined = { ...waiting, isReady: true };
     assert.deepEqual(decide(factsOf(joined, { history: clusterBehind })), {
       action: "record",
       history: inSync,
     });
 
-    const { epoch } = broken(true);
-    const step = decide(factsOf(joined, { history: { ...clusterBehind, epoch } as HistoryState }));
+    const { generation } = bumped(true);
+    const step = decide(factsOf(joined, { history: { ...clusterBehind, generation } as HistoryState }));
     assert.deepEqual(step, {
       action: "record",
-      history: { kind: "uncompared", since, epoch },
+      history: { kind: "uncompared", since, generation },
       warning: undefined,
     });
   });
@@ -231,16 +231,16 @@ describe("decide, before the first upload of a member that is not in sync", () =
   }
 
   it("uploads if the backup has nothing that the member lacks", () => {
-    assert.deepEqual(stepOf({ comparison: current }), { action: "upload", epoch: undefined });
+    assert.deepEqual(stepOf({ comparison: current }), { action: "upload", generation: undefined });
   });
 
   it("stops a stale sole voter that has accepted no write", () => {
     const next = { state: "closed" };
-    assert.deepEqual(stepOf({}), { action: "close", next, history: { ...behind, epoch: undefined } });
+    assert.deepEqual(stepOf({}), { action: "close", next, history: { ...behind, generation: undefined } });
   });
 
   it("does not count the end of a lease as a write", () => {
-    const history = { ...behind, epoch: undefined, since: { ...since, idleRevision: 102 } };
+    const history = { ...behind, generation: undefined, since: { ...since, idleRevision: 102 } };
     assert.deepEqual(stepOf({ revision: 102, leaseEnds: 2 }), {
       action: "close",
       next: { state: "closed" },
@@ -258,11 +258,11 @@ describe("decide, before the first upload of a member that is not in sync", () =
     };
     assert.deepEqual(stepOf({ revision: 101 }), restart);
     assert.deepEqual(stepOf({ revision: 100 }, 101), restart);
-    assert.deepEqual(stepOf({ history: newEpoch("new") }), restart);
+    assert.deepEqual(stepOf({ history: newGeneration("new") }), restart);
   });
 
   it("keeps both histories without a restart if the member is above the backup already, or has peers", () => {
-    const upload = { action: "upload", epoch: undefined, warning };
+    const upload = { action: "upload", generation: undefined, warning };
     assert.deepEqual(stepOf({ revision: raised }), upload);
     assert.deepEqual(stepOf({ isSoleVoter: false }), upload);
     assert.deepEqual(stepOf({ isSoleVoter: false, revision: 101 }), upload);
@@ -272,12 +272,12 @@ describe("decide, before the first upload of a member that is not in sync", () =
     const related = [historyTo(90), historyTo(100), historyTo(200)];
     const replaced = (history: HistoryState, comparison: PendingUpload["comparison"]) => {
       const step = stepOf({ history, comparison: { ...comparison, related }, isSoleVoter: false });
-      assert.ok(step.action === "upload" && step.epoch?.id === "new");
-      return step.epoch.replaces.map(({ timeline }) => timeline);
+      assert.ok(step.action === "upload" && step.generation?.id === "new");
+      return step.generation.replaces.map(({ timeline }) => timeline);
     };
 
-    assert.deepEqual(replaced(broken(true), current), ["to 90", "to 100", "to 200"]);
-    assert.deepEqual(replaced(broken(true), ahead), ["to 90"]);
-    assert.deepEqual(replaced(broken(false), current), ["to 90"]);
+    assert.deepEqual(replaced(bumped(true), current), ["to 90", "to 100", "to 200"]);
+    assert.deepEqual(replaced(bumped(true), ahead), ["to 90"]);
+    assert.deepEqual(replaced(bumped(false), current), ["to 90"]);
   });
 });

@@ -1,6 +1,6 @@
 /** The part of `decide` that compares usable data with the backup. No result replaces the data. Pure. */
 import type { VoterData } from "../replication/raft/bootstrap.ts";
-import { isFarAbove } from "../replication/raft/break-history.ts";
+import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
 import type { Comparison, Facts, PendingUpload, Serving } from "./facts.ts";
 import type { ServeStep, Step, Warning } from "./steps.ts";
@@ -19,9 +19,9 @@ const noElections = Number.MAX_SAFE_INTEGER;
 const serve: ServeStep = {
   action: "serve",
   requiredIndex: 0,
-  mustBreak: false,
+  mustBump: false,
   backupRevision: 0,
-  breakState: "uncompared",
+  bumpState: "uncompared",
 };
 
 /** Decides whether a voter with usable data may start Raft. */
@@ -35,10 +35,10 @@ export function decideLoaded(facts: Facts, data: VoterData): Step {
   }
 
   if (history.kind === "forked") {
-    // This break starts no epoch, because the history that it would replace may be the better one.
+    // This bump starts no generation, because the history that it would replace may be the better one.
     const { backupRevision } = history;
-    const mustBreak = !isFarAbove(data.revision, backupRevision);
-    return { ...serve, mustBreak, backupRevision, breakState: "forked" };
+    const mustBump = !isFarAbove(data.revision, backupRevision);
+    return { ...serve, mustBump, backupRevision, bumpState: "forked" };
   }
 
   if (backup.state === "disabled") {
@@ -69,8 +69,8 @@ function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | u
   // Stryker disable next-line ConditionalExpression: no other history has a staleness
   if (backup.state !== "compared") return history.kind === "behind" ? history.staleness : undefined;
 
-  // After a break, writes have revisions of their own, and are as acknowledged as those that they lack.
-  const hasBroken = history.epoch?.isChosen === false;
+  // After a bump, writes have revisions of their own, and are as acknowledged as those that they lack.
+  const hasBroken = history.generation?.isChosen === false;
   const hasWritten = history.since !== undefined && data.revision > history.since.idleRevision;
   return hasBroken && hasWritten ? undefined : backup.staleness;
 }
@@ -86,15 +86,23 @@ function decideStale({ policy, history }: Facts, data: VoterData, staleness: Sta
 /** Serves data that is not known to be stale. */
 function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
   const isCompared = backup.state === "compared";
-  const backupRevision = Math.max(history.epoch?.backupRevision ?? 0, isCompared ? revisionOf(backup) : 0);
+  const backupRevision = Math.max(
+    history.generation?.backupRevision ?? 0,
+    isCompared ? revisionOf(backup) : 0,
+  );
 
-  // Clients may have seen every revision in the backup, so an epoch that replaces it must start above them.
-  const replacesBackup = history.epoch !== undefined && backupRevision > 0;
-  const mustBreak = replacesBackup && !isFarAbove(data.revision, backupRevision);
+  // Clients may have seen every revision in the backup, so a generation that replaces it must start above them.
+  const replacesBackup = history.generation !== undefined && backupRevision > 0;
+  const mustBump = replacesBackup && !isFarAbove(data.revision, backupRevision);
 
-  // Chosen data keeps its epoch.
-  const startsEpoch = isCompared && history.epoch?.isChosen !== true;
-  return { ...serve, mustBreak, backupRevision, breakState: startsEpoch ? "new epoch" : "uncompared" };
+  // Chosen data keeps its generation.
+  const startsGeneration = isCompared && history.generation?.isChosen !== true;
+  return {
+    ...serve,
+    mustBump,
+    backupRevision,
+    bumpState: startsGeneration ? "new generation" : "uncompared",
+  };
 }
 
 /**
@@ -113,7 +121,7 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
 
   if (staleness === undefined || mayLead(data, staleness)) {
     if (history.kind !== "behind") return { action: "require", index: 0 };
-    return history.epoch
+    return history.generation
       ? recordUncompared(history, data)
       : { action: "record", history: { kind: "in sync" } };
   }
@@ -139,17 +147,26 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   const { staleness, related } = comparison;
 
   // Unless the data was chosen over the backup, a history with later revisions stays current beside the member's.
-  const replacesAll = history.epoch?.isChosen === true && staleness === undefined;
+  const replacesAll = history.generation?.isChosen === true && staleness === undefined;
   const replaced = related.filter((one) => replacesAll || one.revision < upload.revision);
-  const epoch = history.epoch && { id: history.epoch.id, replaces: replaced.map(({ end }) => end) };
-  if (staleness === undefined) return { action: "upload", epoch };
+  const generation = history.generation && {
+    id: history.generation.id,
+    replaces: replaced.map(({ end }) => end),
+  };
+  if (staleness === undefined) return { action: "upload", generation };
 
   // The end of a lease is not a write that could be lost: in the backup, that lease ends too.
   const isIdle = history.since !== undefined && revision - upload.leaseEnds <= history.since.idleRevision;
   if (isSoleVoter && isIdle) {
     // The next start waits or keeps the data, as if the backup had responded in time.
     const since = { ...history.since, idleRevision: revision };
-    const verdict = { kind: "behind", since, epoch: history.epoch, staleness, isSoleVoter } as const;
+    const verdict = {
+      kind: "behind",
+      since,
+      generation: history.generation,
+      staleness,
+      isSoleVoter,
+    } as const;
     return { action: "close", next: { state: "closed" }, history: verdict };
   }
 
@@ -164,7 +181,7 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
       warning,
     };
   }
-  return { action: "upload", epoch, warning };
+  return { action: "upload", generation, warning };
 }
 
 const revisionOf = ({ related }: Comparison): number =>
@@ -175,10 +192,14 @@ const endOf = (history: HistoryState, { index, revision }: VoterData): Uncompare
 
 function recordUncompared(history: HistoryState, data: VoterData, warning?: Warning): Step {
   const since = endOf(history, data);
-  return { action: "record", history: { kind: "uncompared", since, epoch: history.epoch }, warning };
+  return {
+    action: "record",
+    history: { kind: "uncompared", since, generation: history.generation },
+    warning,
+  };
 }
 
 function behind(history: HistoryState, data: VoterData, staleness: Staleness): HistoryState {
   const since = endOf(history, data);
-  return { kind: "behind", since, epoch: history.epoch, staleness, isSoleVoter: data.isSoleVoter };
+  return { kind: "behind", since, generation: history.generation, staleness, isSoleVoter: data.isSoleVoter };
 }

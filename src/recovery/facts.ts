@@ -133,7 +133,7 @@ export type BackupState =
 export interface Comparison {
   /** Undefined if the member lacks nothing. */
   readonly staleness: Staleness | undefined;
-  /** The histories that a break in the member's history would replace. */
+  /** The histories that a revision bump would replace. */
   readonly related: readonly { readonly end: TimelineLink; readonly revision: number }[];
 }
 

@@ -1,5 +1,5 @@
 /** What the loop needs from its environment. embed/supervise-member.ts implements it on real disks, and the simulation on simulated ones. */
-import type { Epoch } from "../backup/timeline-file.ts";
+import type { Generation } from "../backup/timeline-file.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
@@ -27,8 +27,8 @@ export interface RecoveringMember {
 export interface MemberHooks {
   /** Called when a voter has loaded existing data. */
   beforeRaft(data: VoterData): Promise<BackupCheck>;
-  /** Called by a leader that is not in sync with its backup. Resolves with the epoch that its timeline starts, if any. */
-  beforeUpload(upload: PendingUpload): Promise<Epoch | undefined>;
+  /** Called by a leader that is not in sync with its backup. Resolves with the generation that its timeline starts, if any. */
+  beforeUpload(upload: PendingUpload): Promise<Generation | undefined>;
 }
 
 /** "ended" means that the data directory must be opened again: the step is complete, or data has appeared here or on a peer. */
@@ -57,7 +57,7 @@ export interface RecoveryHost<Member extends RecoveringMember> {
   /** `backup` is "none" if the member has never had one. */
   readHistory(): Promise<{ history: HistoryState; backup: "configured" | "former" | "none" }>;
   writeHistory(history: HistoryState): Promise<void>;
-  newEpochId(): string;
+  newGenerationId(): string;
   /** Resolves with the reason if the target's contents prove nothing. @throws if it cannot be read. */
   askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string>;
 

@@ -48,7 +48,7 @@ function run(
     reportStale() {},
     readHistory: async () => ({ history: inSync, backup: "configured" }),
     writeHistory: async () => {},
-    newEpochId: () => "new",
+    newGenerationId: () => "new",
     askBackup: async () => current,
     repair: unexpected,
     restore: unexpected,
@@ -121,7 +121,7 @@ describe("the recovery loop", () => {
     const responses = [ahead, "no response"];
     const loop = run({ policy: { ...policy, onStale: "keep" }, askBackup: async () => responses.shift()! });
     await loop.advance(0);
-    assert.deepEqual([loop.checks[0]?.mustBreak, loop.checks[0]?.issuedRevision], [true, 200]);
+    assert.deepEqual([loop.checks[0]?.mustBump, loop.checks[0]?.issuedRevision], [true, 200]);
     await loop.stop();
   });
 });

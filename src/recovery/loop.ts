@@ -2,8 +2,8 @@
 import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
-import type { HistoryBreak } from "../replication/raft/break-history.ts";
-import { afterBreak, type HistoryState, inSync, newEpoch } from "../server/datadir/history-state.ts";
+import type { RevisionBump } from "../replication/raft/revision-bump.ts";
+import { afterBump, type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";
 import { attemptsAfter, noAttempts } from "./attempts.ts";
 import { decide } from "./decide.ts";
 import type { BackupState, Comparison, Facts, Failed, MemberState, Policy, RestoreFailure } from "./facts.ts";
@@ -98,7 +98,7 @@ class RecoveryLoop<Member extends RecoveringMember> {
       case "record":
         return { ...(await this.#observe()), history: await this.#record(step.history) };
       case "keep": {
-        const history = await this.#record(newEpoch(host.newEpochId(), step.backupRevision));
+        const history = await this.#record(newGeneration(host.newGenerationId(), step.backupRevision));
         // The comparison depends on the history state.
         return { member: this.#facts.member, history, backup: { state: "unasked" } };
       }
@@ -113,7 +113,7 @@ class RecoveryLoop<Member extends RecoveringMember> {
         await this.#run!.news(step.forMs);
         return this.#observe();
       case "upload":
-        this.#run!.upload(step.epoch);
+        this.#run!.upload(step.generation);
         return this.#observe();
       case "close":
         return this.#close(step);
@@ -193,16 +193,18 @@ class RecoveryLoop<Member extends RecoveringMember> {
     return history;
   }
 
-  #checkOf({ requiredIndex, mustBreak, backupRevision, breakState }: ServeStep): BackupCheck {
+  #checkOf({ requiredIndex, mustBump, backupRevision, bumpState }: ServeStep): BackupCheck {
     const host = this.#host;
     const { history } = this.#facts;
 
-    // The break must not happen unless it is recorded.
-    const onBreak = async (made: HistoryBreak) => {
-      if (breakState === "new epoch") await host.writeHistory(newEpoch(host.newEpochId(), backupRevision));
-      if (breakState === "uncompared") await host.writeHistory(afterBreak(history, made, host.newEpochId()));
+    // The bump must not happen unless it is recorded.
+    const onBump = async (made: RevisionBump) => {
+      if (bumpState === "new generation")
+        await host.writeHistory(newGeneration(host.newGenerationId(), backupRevision));
+      if (bumpState === "uncompared")
+        await host.writeHistory(afterBump(history, made, host.newGenerationId()));
     };
-    return { requiredIndex, mustBreak, issuedRevision: backupRevision, onBreak };
+    return { requiredIndex, mustBump, issuedRevision: backupRevision, onBump };
   }
 
   async #close({ next, history, isFatal }: CloseStep): Promise<Learned> {

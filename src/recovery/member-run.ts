@@ -1,5 +1,5 @@
 /** One run of a member, from the start of its loading to its stop. It turns the member's callbacks into facts, and decides nothing. */
-import type { Epoch } from "../backup/timeline-file.ts";
+import type { Generation } from "../backup/timeline-file.ts";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
@@ -22,7 +22,7 @@ export class MemberRun<Member extends RecoveringMember> {
   #outcome: MemberState | undefined;
   readonly #starting: Promise<void>;
   #beforeRaft: Pause<VoterData, BackupCheck> | undefined;
-  #beforeUpload: Pause<PendingUpload, Epoch | undefined> | undefined;
+  #beforeUpload: Pause<PendingUpload, Generation | undefined> | undefined;
   #data: VoterData | undefined;
   #requiredIndex = 0;
   #sinceMs = 0;
@@ -159,8 +159,8 @@ export class MemberRun<Member extends RecoveringMember> {
     this.member!.server.log.requireIndex?.(index);
   }
 
-  upload(epoch: Epoch | undefined): void {
-    this.#beforeUpload!.verdict.resolve(epoch);
+  upload(generation: Generation | undefined): void {
+    this.#beforeUpload!.verdict.resolve(generation);
     this.#beforeUpload = undefined;
   }
 

@@ -1,5 +1,5 @@
 /** The results of `decide`. loop.ts performs them, and each can be repeated after a crash. */
-import type { Epoch } from "../backup/timeline-file.ts";
+import type { Generation } from "../backup/timeline-file.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import type { MemberState } from "./facts.ts";
 
@@ -10,15 +10,19 @@ export type Step =
   | { readonly action: "rejoin"; readonly cause: Error }
   | { readonly action: "ask backup"; readonly timeoutMs: number }
   | { readonly action: "record"; readonly history: HistoryState; readonly warning?: Warning | undefined }
-  /** Starts a new epoch with the member's data, although the backup has other writes. */
+  /** Starts a new generation with the member's data, although the backup has other writes. */
   | { readonly action: "keep"; readonly backupRevision: number; readonly warning: Warning }
   | ServeStep
   /** Changes `Serving.requiredIndex`. */
   | { readonly action: "require"; readonly index: number }
   /** Keeps serving until something happens, or for `forMs`. `stale` is the reason if the cluster waits for an operator. */
   | { readonly action: "watch"; readonly forMs?: number | undefined; readonly stale?: string | undefined }
-  /** Lets the backup writer start its timeline, as the first of `epoch` if that is set. The member is then in sync. */
-  | { readonly action: "upload"; readonly epoch: Epoch | undefined; readonly warning?: Warning | undefined }
+  /** Lets the backup writer start its timeline, as the first of `generation` if that is set. The member is then in sync. */
+  | {
+      readonly action: "upload";
+      readonly generation: Generation | undefined;
+      readonly warning?: Warning | undefined;
+    }
   | CloseStep
   /** Stops a member that has ignored `--force-new-cluster`. The flag acts at the start that follows, or the member fails. */
   | { readonly action: "force" | "reject force" }
@@ -48,16 +52,16 @@ export interface Warning {
   readonly reason: string;
 }
 
-/** Starts Raft. A forced start always breaks the history first. */
+/** Starts Raft. A forced start always bumps the revision first. */
 export interface ServeStep {
   readonly action: "serve";
   readonly requiredIndex: number;
   /** Whether the member would otherwise issue revisions that the backup has. */
-  readonly mustBreak: boolean;
-  /** The revision that a break must rise above. */
+  readonly mustBump: boolean;
+  /** The revision that a bump must rise above. */
   readonly backupRevision: number;
-  /** The kind of history state that a break records. */
-  readonly breakState: "new epoch" | "uncompared" | "forked";
+  /** The kind of history state that a bump records. */
+  readonly bumpState: "new generation" | "uncompared" | "forked";
 }
 
 /** Stops the member and closes its data directory. */

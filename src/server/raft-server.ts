@@ -7,7 +7,7 @@ import { formatId } from "../state/membership/member.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
-import { lastWrittenRevision, unknownStart } from "./audit/timelines.ts";
+import { lastWrittenRevision, unknownStart } from "./audit/segments.ts";
 import { EtcdServer } from "./etcd-server.ts";
 import type { Peers } from "./peers.ts";
 import type { EtcdServerOptions, EtcdServerSettings } from "./server-options.ts";
@@ -35,7 +35,7 @@ export interface RaftServerOptions
 export async function createRaftServer(options: RaftServerOptions): Promise<RaftServer> {
   const { clock, logger, audit, stores } = options;
   const diskSpace = options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []);
-  const beforeStart = audit && ((recovery: Recovery) => markAuditTimeline(audit, stores, recovery));
+  const beforeStart = audit && ((recovery: Recovery) => markAuditSegment(audit, stores, recovery));
   const { state, replayIndex, connect } = await bootstrapRaft({
     ...options,
     logger: logger.at("raft"),
@@ -59,10 +59,10 @@ export async function createRaftServer(options: RaftServerOptions): Promise<Raft
 }
 
 /**
- * Starts a new audit timeline if revisions may repeat: on the first start with this data directory, or with
+ * Starts a new audit segment if revisions may repeat: on the first start with this data directory, or with
  * an earlier copy of it.
  */
-async function markAuditTimeline(
+async function markAuditSegment(
   audit: AuditLog,
   stores: BackendPair,
   { state: { cluster }, identity, lastIndex }: Recovery,
@@ -72,7 +72,7 @@ async function markAuditTimeline(
   // After a restore, there are no entries to apply and no member has published its client URLs. A running
   // cluster never meets both conditions.
   const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
-  if (identity?.initialMembers.length === 0) audit.timelineStarts(unknownStart);
-  else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);
-  else await audit.timelineResumes(revision + unapplied);
+  if (identity?.initialMembers.length === 0) audit.segmentStarts(unknownStart);
+  else if (identity || isRestored) audit.segmentStarts(lastWrittenRevision(stores.current), revision);
+  else await audit.segmentResumes(revision + unapplied);
 }

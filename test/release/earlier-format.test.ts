@@ -54,7 +54,7 @@ describe("a backup of an earlier build", () => {
     const site = new Site(root);
     await site.write(["old"]);
     for (const path of Object.keys(filesIn(site.backupTo))) {
-      if (!path.endsWith("branch.json")) continue;
+      if (!path.endsWith("timeline.json")) continue;
       writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), version: 1 }));
     }
     return site;

@@ -41,8 +41,8 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     matchIndex: BigInt(caller.matchIndex),
     lastTerm: BigInt(last.term),
     lastIndex: BigInt(last.index),
-    breakIndex: BigInt(status.lastBreak?.index ?? 0),
-    breakRevision: BigInt(status.lastBreak?.revision ?? 0),
+    breakIndex: BigInt(status.lastBump?.index ?? 0),
+    breakRevision: BigInt(status.lastBump?.revision ?? 0),
   };
   return toBinary("BootstrapStatus", { decision, tokenDigest, joined });
 }
@@ -71,7 +71,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
       leaderId: joined.leaderId as MemberId,
       last: { term: Number(joined.lastTerm) as Term, index: Number(joined.lastIndex) as RaftIndex },
       ...(joined.breakIndex > 0n && {
-        lastBreak: { index: Number(joined.breakIndex), revision: Number(joined.breakRevision) },
+        lastBump: { index: Number(joined.breakIndex), revision: Number(joined.breakRevision) },
       }),
       caller: { isRemoved, isConnected, matchIndex: Number(joined.matchIndex) as RaftIndex },
     };

@@ -20,7 +20,7 @@ import type { LeaseTimes, MaintenanceTask, PeerHash, Peers, ReportQuery } from "
 import { formatId, type Member } from "../../state/membership/member.ts";
 import { HttpClient } from "../../transport/http1/client.ts";
 import type { Redirect, TlsSource } from "../../transport/http1/dial.ts";
-import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
+import { fetchBackupPosition } from "./backup-position.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { LocalMember, LocalRaftLog } from "./local-member.ts";
@@ -233,8 +233,8 @@ export class PeerTransport implements Peers {
     return fetchWitnessStatus(this.#routed(member), this.local, this.#requestOptions);
   }
 
-  backupCheckpoint(member: Member): Promise<string> {
-    return fetchBackupCheckpoint(member, this.local, this.#requestOptions);
+  backupPosition(member: Member): Promise<string> {
+    return fetchBackupPosition(member, this.local, this.#requestOptions);
   }
 
   async hashKv(

@@ -3,7 +3,7 @@
 import { stackOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
+import { backupPositionPath, handleBackupPosition } from "./backup-position.ts";
 import {
   clusterIdMismatch,
   isForOtherCluster,
@@ -41,7 +41,7 @@ export interface PeerRoutesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Undefined without `--backup-to`. */
-  readonly backupCheckpoint?: (() => string) | undefined;
+  readonly backupPosition?: (() => string) | undefined;
 }
 
 export type PeerRoutes = (exchange: Exchange) => void;
@@ -99,7 +99,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
 
 /** Routes a request that does not name another cluster. */
 function routeWithinCluster(exchange: Exchange, options: PeerRoutesOptions): void | Promise<void> {
-  const { transport, member, clock, backupCheckpoint } = options;
+  const { transport, member, clock, backupPosition } = options;
   const { local, limits } = transport;
   const { path } = exchange;
 
@@ -123,8 +123,8 @@ function routeWithinCluster(exchange: Exchange, options: PeerRoutesOptions): voi
       return handleAuditLines(exchange, member);
     case reportPath:
       return handleReport(exchange, member);
-    case backupCheckpointPath:
-      return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
+    case backupPositionPath:
+      return handleBackupPosition(exchange, backupPosition?.() ?? "");
     case joinPath:
     case joinHerePath:
       return handleJoin(exchange, member.log);

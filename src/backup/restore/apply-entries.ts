@@ -59,13 +59,13 @@ interface NextRequest {
  */
 export async function applyEntries(
   target: BackupTarget,
-  { history, window, anchorIndex }: RestorePlan,
+  { history, chain, anchorIndex }: RestorePlan,
   snapshot: SnapshotFile,
   goal: Goal,
   replay: Replay,
 ): Promise<Reached> {
   const applier = new EntryApplier(replay, goal, anchorIndex, snapshot);
-  const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
+  const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, chain.to.index);
   const read = ({ name }: LogFile) => readEntries(target, name);
   let garbageBytes = 0;
   let fileName = "";

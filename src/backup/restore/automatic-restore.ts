@@ -10,13 +10,13 @@ import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
 import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { grantPermit, hasPermit } from "../auth-permit.ts";
+import { createAuthOffMarker, hasAuthOffMarker } from "../auth-off-marker.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
-import type { Checkpoint } from "../checkpoint.ts";
 import { ownHistories, revisionOf } from "../compare.ts";
 import type { EncryptedTarget } from "../encrypted-target.ts";
 import { isTimelineId, parseName } from "../names.ts";
 import { planAutomaticRestore, type RestorePlan } from "../plan-restore.ts";
+import type { BackupPosition } from "../position.ts";
 import type { BackupTarget, ListedFile, OutageWait } from "../target.ts";
 import { describeTimeline, describeWriter, type TimelineLink } from "../timeline-file.ts";
 import { type FirstTimeline, uploadFirstSnapshot } from "./first-snapshot.ts";
@@ -44,7 +44,7 @@ export interface AutomaticRestoreOptions {
 
 export interface ReplacedData {
   /** Identifies the only history that may replace the data. */
-  readonly checkpoint: Checkpoint;
+  readonly position: BackupPosition;
   /** That history must reach this revision. */
   readonly revisionMin: number;
 }
@@ -76,7 +76,7 @@ export async function isTargetEmpty(target: BackupTarget): Promise<boolean> {
 
 /** How long to watch for another writer: three of its upload intervals, less the age of the last upload if they are long. */
 export function quietMs({ histories }: Catalog, delayMs: number, wallMs: number): number {
-  const lastMs = Math.max(...histories.map(({ windows }) => windows.at(-1)?.to.atMs ?? 0));
+  const lastMs = Math.max(...histories.map(({ chains }) => chains.at(-1)?.to.atMs ?? 0));
   return Math.max(1000, 3 * Math.min(delayMs, 10_000), 3 * delayMs - Math.max(0, wallMs - lastMs));
 }
 
@@ -152,7 +152,7 @@ class Attempt {
     const { signal, whenAllEmpty } = this.#control;
 
     const [keyId] = opened.keyIds;
-    const needsPermit = await checkPermit(opened, store.dir, enablesAuth);
+    const needsAuthOffMarker = await checkAuthOffMarker(opened, store.dir, enablesAuth);
 
     const upload = uploadFirstSnapshot(target, store, { ...timeline, keyId }, signal);
     for (let failures = 1; ; failures++) {
@@ -160,7 +160,7 @@ class Attempt {
       try {
         await whenAllEmpty();
         this.#report("uploading the first snapshot of the new history");
-        if (needsPermit) await grantPermit(target, keyId!);
+        if (needsAuthOffMarker) await createAuthOffMarker(target, keyId!);
         return await upload();
       } catch (error) {
         await this.#wait(messageOf(error), transferRetryMs(failures, target.bytes - startBytes));
@@ -201,10 +201,10 @@ function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, repla
 }
 
 /**
- * Resolves with whether a server on the store in `dir` needs the permit to run without authentication.
+ * Resolves with whether a server on the store in `dir` needs the auth-off marker to run without authentication.
  * @throws Error if it does, and the target has none.
  */
-export async function checkPermit(
+export async function checkAuthOffMarker(
   target: EncryptedTarget,
   dir: string,
   enablesAuth: boolean,
@@ -215,8 +215,8 @@ export async function checkPermit(
   const isProtected = await hasAuthentication(dir);
   if (isProtected) return false;
 
-  const isPermitted = await hasPermit(target);
-  if (!isPermitted) throw new Error(noPermitMessage);
+  const hasMarker = await hasAuthOffMarker(target);
+  if (!hasMarker) throw new Error(noMarkerMessage);
   return true;
 }
 
@@ -230,7 +230,7 @@ async function hasAuthentication(dir: string): Promise<boolean> {
   }
 }
 
-const noPermitMessage =
+const noMarkerMessage =
   "the latest recovery point has authentication disabled, but the backup has no valid file authentication-off-*, so later " +
   "files may have been deleted: start with --enable-authorization, or restore by hand if the cluster had no authentication";
 

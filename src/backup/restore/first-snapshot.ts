@@ -23,7 +23,7 @@ export type FirstTimeline = Omit<TimelineInfo, "clusterId" | "memberId" | "begin
  */
 export function uploadFirstSnapshot(
   target: BackupTarget,
-  { dir, cluster, epoch }: RestoredStore,
+  { dir, cluster, generation }: RestoredStore,
   settings: FirstTimeline,
   signal: AbortSignal,
 ): () => Promise<TimelineLink> {
@@ -31,7 +31,7 @@ export function uploadFirstSnapshot(
   const timeline = timelineId(beginMs, randomU32());
   const { id } = cluster.local;
   const ids = { clusterId: formatId(computeClusterId(sha1, [id])), memberId: formatId(id) };
-  const metadata = encodeTimelineFile({ ...settings, ...ids, beginMs, parent: undefined, epoch });
+  const metadata = encodeTimelineFile({ ...settings, ...ids, beginMs, parent: undefined, generation });
   const send = (name: string, content: BackupContent, totalBytes: number) =>
     upload({ target, clock, name, content, totalBytes, signal, onStall() {} });
   return async () => {

@@ -16,7 +16,7 @@ import { authUserDelete } from "../../state/requests/auth/user-delete.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import type { Catalog } from "../catalog.ts";
 import { revisionOf } from "../compare.ts";
-import { epochOf, type History, sourcesAfter } from "../histories.ts";
+import { generationOf, type History, sourcesAfter } from "../histories.ts";
 import { BadFileError, filesOf, type LogFile, readEntries, runAhead, tryRead } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
 
@@ -105,8 +105,8 @@ function continuationsOf(
   for (const earlier of followsReplacements ? found.keys() : []) {
     const timelines = timelinesOf(earlier);
     for (const later of histories) {
-      const replacesIt = epochOf(later)?.replaces.some(({ timeline }) => timelines.includes(timeline));
-      if (replacesIt && !found.has(later)) found.set(later, later.windows[0]?.from.index ?? 0);
+      const replacesIt = generationOf(later)?.replaces.some(({ timeline }) => timelines.includes(timeline));
+      if (replacesIt && !found.has(later)) found.set(later, later.chains[0]?.from.index ?? 0);
     }
   }
 

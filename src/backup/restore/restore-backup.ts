@@ -13,7 +13,7 @@ import { Replay } from "../../replication/raft/replay.ts";
 import { idsAfter, storedMembers } from "../../replication/shared/members.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { shrinkBackend, syncFiles } from "../../server/datadir/create-backend.ts";
-import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
+import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { names } from "../../server/datadir/layout.ts";
 import {
@@ -31,7 +31,6 @@ import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
-import { encodeCheckpoint } from "../checkpoint.ts";
 import { endOf, relatedHistories } from "../compare.ts";
 import {
   candidateHistories,
@@ -41,17 +40,18 @@ import {
   type RestorePlan,
   strandedAfter,
 } from "../plan-restore.ts";
+import { encodePosition } from "../position.ts";
 import type { SnapshotFile } from "../read-files.ts";
 import type { BackupTarget } from "../target.ts";
 import { readIdentity } from "../target-identity.ts";
-import type { Epoch, TimelineLink } from "../timeline-file.ts";
+import type { Generation, TimelineLink } from "../timeline-file.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot, snapshotSize } from "./fetch-snapshot.ts";
 import { type LaterTrust, readLaterTrust } from "./later-trust.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
- * any that they have seen. This also clears hundreds of breaks (replication/raft/break-history.ts) that never reached the backup.
+ * any that they have seen. This also clears hundreds of bumps (replication/raft/revision-bump.ts) that never reached the backup.
  */
 export const revisionBump = 1_000_000_000_000;
 
@@ -100,7 +100,7 @@ export interface Restored extends Reached {
 export interface RestoredStore {
   readonly dir: string;
   readonly cluster: NewCluster;
-  readonly epoch: Epoch;
+  readonly generation: Generation;
 }
 
 /**
@@ -130,17 +130,20 @@ export async function restoreBackup(
     const { histories } = restored.catalog;
     const { tip } = restored.plan.history;
     const sources = histories.filter(({ lineage }) => lineage.some(({ timeline }) => timeline === tip));
-    const epoch = { id: newEpochId(), replaces: relatedHistories(histories, sources, site).map(endOf) };
-    const target = await readIdentity(options.target, epoch.id);
-    const written = await startHistory?.({ dir, cluster: cluster!, epoch });
+    const generation = {
+      id: newGenerationId(),
+      replaces: relatedHistories(histories, sources, site).map(endOf),
+    };
+    const target = await readIdentity(options.target, generation.id);
+    const written = await startHistory?.({ dir, cluster: cluster!, generation });
     await writeTextFile(
       nodeDisk,
-      join(dirname(dir), names.checkpoint),
-      encodeCheckpoint({ epoch, written, target }),
+      join(dirname(dir), names.backupPosition),
+      encodePosition({ generation, written, target }),
     );
     // The old cluster may run until the new one starts.
     if (written === undefined && options.bumpRevision > 0)
-      await writeHistoryState(dirname(dir), newEpoch(epoch.id));
+      await writeHistoryState(dirname(dir), newGeneration(generation.id));
     return { ...restored.position, cluster: cluster! };
   });
   return restored!;

@@ -76,7 +76,7 @@ describe("S3 target", () => {
   it("aborts only its own abandoned multipart uploads, on every page", async () => {
     const target = await fresh();
     const dir = `prefix/${prefixes}`;
-    const file = "20260101T000000Z-00000001/branch.json";
+    const file = "20260101T000000Z-00000001/timeline.json";
     const add = (id: string, key: string, beginMs = 0) =>
       s3.multiparts.set(id, { key, beginMs, uploadId: undefined, parts: new Map() });
     add("1 other application", `${dir}/dump.sql`);

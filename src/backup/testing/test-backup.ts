@@ -76,19 +76,19 @@ export class TestBackup {
   }
 
   /** One text per history, such as `10-20 40-45`, sorted. */
-  async windows(timeline?: string): Promise<string[]> {
+  async chains(timeline?: string): Promise<string[]> {
     const histories = await this.histories(timeline);
     return histories
-      .map(({ windows }) => windows.map(({ from, to }) => `${from.index}-${to.index}`).join(" "))
+      .map(({ chains }) => chains.map(({ from, to }) => `${from.index}-${to.index}`).join(" "))
       .sort();
   }
 
   /** The snapshot from which a restore starts, and the files that it may read. */
   async plan(goal: Goal, timeline?: string): Promise<string> {
-    const { history, window, snapshots } = planRestore(await this.histories(timeline), goal);
+    const { history, chain, snapshots } = planRestore(await this.histories(timeline), goal);
     const { index } = snapshots[0]!;
     const steps = [String(index)];
-    for await (const file of logFiles(this.target, sourcesAfter(history, index), index, window.to.index)) {
+    for await (const file of logFiles(this.target, sourcesAfter(history, index), index, chain.to.index)) {
       steps.push(`${file.firstIndex}-${file.index}`);
     }
     return steps.join(" ");

@@ -112,14 +112,14 @@ describe("BackupWriter", () => {
     await member.write(3);
     await member.startWriter();
     await member.advance(2000);
-    assert.deepEqual(await member.windows(), [[3, 3]]);
+    assert.deepEqual(await member.chains(), [[3, 3]]);
     await member.write(2);
     await member.advance(4000);
-    assert.deepEqual(await member.windows(), [[3, 3]]);
+    assert.deepEqual(await member.chains(), [[3, 3]]);
     assert.equal(member.metric("etclite_backup_waiting_entries"), 2);
     await member.write(2);
     await member.advance(6000);
-    assert.deepEqual(await member.windows(), [[3, 7]]);
+    assert.deepEqual(await member.chains(), [[3, 7]]);
     // Entries before the snapshot are uploaded as the history's fingerprint.
     assert.deepEqual(requestsIn(target), numbered("a", 1, 7));
     assert.equal(member.metric("etclite_backup_waiting_entries"), 0);
@@ -168,7 +168,7 @@ describe("BackupWriter", () => {
     await other.startWriter();
     await other.advance(12_000);
     assert.equal((await readCatalog(target)).timelines.size, 3);
-    assert.equal((await other.windows()).length, 1);
+    assert.equal((await other.chains()).length, 1);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 20));
   });
 
@@ -183,7 +183,7 @@ describe("BackupWriter", () => {
     member.isLeaderReady = true;
     await member.write(5);
     await member.advance(12_000);
-    assert.deepEqual(await member.windows(), [[40, 45]]);
+    assert.deepEqual(await member.chains(), [[40, 45]]);
     assert.equal((await readCatalog(target)).timelines.size, 2);
   });
 
@@ -200,7 +200,7 @@ describe("BackupWriter", () => {
       await member.startWriter();
     }
     await member.advance(12_000);
-    assert.deepEqual(await member.windows(), [[0, 7]]);
+    assert.deepEqual(await member.chains(), [[0, 7]]);
     const snapshots = [...(await readCatalog(target)).timelines.values()].flatMap(
       (timeline) => timeline.snapshots,
     );
@@ -245,7 +245,7 @@ describe("BackupWriter", () => {
     await member.advance(1000);
     await member.write(10);
     await member.advance(12_000);
-    assert.deepEqual(await member.windows(), [[0, 10]]);
+    assert.deepEqual(await member.chains(), [[0, 10]]);
   });
 
   it("never continues another history, however similar", async () => {
@@ -261,7 +261,7 @@ describe("BackupWriter", () => {
     await other.advance(2000);
     await other.write(5);
     await other.advance(12_000);
-    assert.deepEqual(await other.windows(), [
+    assert.deepEqual(await other.chains(), [
       [0, 10],
       [15, 20],
     ]);
@@ -347,7 +347,7 @@ describe("BackupWriter", () => {
     assert.ok(ageSeconds > 1700, `${ageSeconds} s`);
     target.isUnreachable = false;
     await member.advance(61_000);
-    assert.deepEqual(await member.windows(), [[0, 60]]);
+    assert.deepEqual(await member.chains(), [[0, 60]]);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 60));
   });
 
@@ -378,7 +378,7 @@ describe("BackupWriter", () => {
     clock.wallMs = () => wallMs.call(clock) - 3_600_000;
     await member.write(1);
     await member.advance(12_000);
-    assert.deepEqual(await member.windows(), [[1, 3]]);
+    assert.deepEqual(await member.chains(), [[1, 3]]);
     assert.ok(member.metric("etclite_backup_newest_timestamp_seconds") <= clock.wallMs() / 1000);
   });
 
@@ -394,10 +394,10 @@ describe("BackupWriter", () => {
       await member.advance(1000);
     }
     target.isUnreachable = false;
-    const isBack = async () => (await member.windows()).at(-1)![1]! >= 20;
+    const isBack = async () => (await member.chains()).at(-1)![1]! >= 20;
     for (let waited = 0; waited < 120 && !(await isBack()); waited++) await member.advance(500);
     assert.ok(await isBack());
-    assert.equal((await member.windows()).length, 1);
+    assert.equal((await member.chains()).length, 1);
   });
 
   it("detects that its last upload is missing and uploads those entries again", async () => {
@@ -410,14 +410,14 @@ describe("BackupWriter", () => {
     }
     // Simulate a directory that was temporarily unmounted.
     target.files.delete([...target.files.keys()].filter((name) => name.includes("/entries-")).at(-1)!);
-    assert.deepEqual(await member.windows(), [[1, 2]]);
+    assert.deepEqual(await member.chains(), [[1, 2]]);
     await member.write(1);
     await member.advance(24_000);
-    assert.deepEqual((await member.windows()).at(-1), [1, 4]);
+    assert.deepEqual((await member.chains()).at(-1), [1, 4]);
     target.files.clear();
     await member.write(1);
     await member.advance(120_000);
-    assert.equal((await member.windows()).at(-1)![1], 5);
+    assert.equal((await member.chains()).at(-1)![1], 5);
   });
 
   it("continues with a new snapshot after the WAL was trimmed past the backup", async () => {
@@ -438,10 +438,10 @@ describe("BackupWriter", () => {
     await member.advance(120_000);
     await member.write(5);
     await member.advance(12_000);
-    const windows = await member.windows();
-    assert.equal(windows.length, 2);
-    assert.ok(windows[0]![1]! < windows[1]![0]!);
-    assert.equal(windows[1]![1], 410);
+    const chains = await member.chains();
+    assert.equal(chains.length, 2);
+    assert.ok(chains[0]![1]! < chains[1]![0]!);
+    assert.equal(chains[1]![1], 410);
     assert.equal(await member.histories(), 1);
     const { lines } = member.logger;
     assert.ok(lines.some(({ message }) => message.startsWith("the backup cannot continue")));
@@ -468,7 +468,7 @@ describe("BackupWriter", () => {
       next.log.trim(40, 0);
       Object.assign(next, { isLeaderReady: true, peers: source.includes("election") ? [leader] : [] });
       await next.advance(2000);
-      assert.deepEqual((await next.windows()).flat(), [5, 10, 40, 40]);
+      assert.deepEqual((await next.chains()).flat(), [5, 10, 40, 40]);
       assert.equal(await next.histories(), source === "no peer" ? 2 : 1);
     });
   }
@@ -497,7 +497,7 @@ describe("BackupWriter", () => {
       await member.advance(6000);
       if (snapshotIntervalMs > 5000) await member.writer.stop();
     }
-    target.files.delete([...target.files.keys()].findLast((file) => file.endsWith("branch.json"))!);
+    target.files.delete([...target.files.keys()].findLast((file) => file.endsWith("timeline.json"))!);
     await member.advance(5000);
     assert.equal(await member.histories(), 1);
   });
@@ -514,7 +514,7 @@ describe("BackupWriter", () => {
     await member.advance(10_000);
     const { snapshots, segments } = (await readCatalog(target)).histories[0]!;
     assert.equal(snapshots.length, 3);
-    assert.equal((await member.windows()).length, 1);
+    assert.equal((await member.chains()).length, 1);
     assert.ok(segments[0]!.first.firstIndex > 30);
   });
 
@@ -529,7 +529,7 @@ describe("BackupWriter", () => {
       await member.advance(45_000);
       await member.writer.stop();
     }
-    assert.deepEqual(await member.windows(), [[1, 4]]);
+    assert.deepEqual(await member.chains(), [[1, 4]]);
     const { snapshots, segments } = (await readCatalog(member.target)).histories[0]!;
     assert.ok(snapshots.filter(({ index }) => index === 4).length >= 2);
     assert.ok(segments.at(-1)!.last.atMs <= clock.wallMs());
@@ -562,12 +562,12 @@ describe("BackupWriter", () => {
     await member.write(1);
     await member.advance(2000);
 
-    const { history, window, snapshots } = planRestore((await readCatalog(target)).histories, {});
+    const { history, chain, snapshots } = planRestore((await readCatalog(target)).histories, {});
     const snapshot = snapshots[0]!;
     await verifyFile(target, snapshot);
     const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, 7);
     for await (const file of files) await verifyFile(target, file);
-    assert.deepEqual([window.to.index, member.ageSeconds, await member.histories()], [7, 0, 1]);
+    assert.deepEqual([chain.to.index, member.ageSeconds, await member.histories()], [7, 0, 1]);
     await member.writer.stop();
   }
 
@@ -576,7 +576,7 @@ describe("BackupWriter", () => {
       ["snapshot-", 0],
       ["entries-", -1],
       ["entries-", -2],
-      ["branch.json", -1],
+      ["timeline.json", -1],
     ] as const) {
       it(`recovers when ${kind} file ${at} is ${fault}, while running and after a restart`, async () => {
         for (const restarts of [false, true]) await checkRecovery(fault, kind, at, restarts);
@@ -681,7 +681,7 @@ describe("BackupWriter", () => {
     const { timelines } = await readCatalog(target);
     const fileCounts = [...timelines.values()].map(({ segments }) => segments[0]!.files);
     assert.deepEqual(fileCounts, [4, 4, 2]);
-    assert.deepEqual(await member.windows(), [[1, 10]]);
+    assert.deepEqual(await member.chains(), [[1, 10]]);
     assert.equal(member.metric("etclite_backup_failures_total"), 0);
   });
 
@@ -730,7 +730,7 @@ describe("BackupWriter", () => {
     assert.ok(snapshots() > 3);
     member.history = { beforeUpload: () => Promise.reject(new Error("no timeline")), clear: async () => {} };
     const copy = await TestMember.start(target, { clock: member.clock });
-    Object.assign(copy, { history: member.history, checkpointText: member.checkpointText });
+    Object.assign(copy, { history: member.history, positionText: member.positionText });
     await copy.startWriter({ snapshotsMax: 1 });
     await copy.advance(5000);
     await copy.writer.stop();

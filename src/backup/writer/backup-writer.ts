@@ -8,21 +8,21 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import type { Fault } from "../../lib/problems.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import {
-  type Checkpoint,
-  decodeCheckpoint,
-  encodeCheckpoint,
+  type BackupPosition,
+  decodePosition,
+  encodePosition,
   type TargetIdentity,
   type VerifiedFiles,
-} from "../checkpoint.ts";
+} from "../position.ts";
 import { BackupKeyError } from "../read-files.ts";
 import { adoptIdentity, confirmIdentity } from "../target-identity.ts";
 import { readHeads, type TimelineHead } from "../timelines.ts";
+import { AuthOffUpdater } from "./auth-off-updater.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
 import { type FoundParent, findParent } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
 import type { BackupProgress } from "./metrics.ts";
-import { PermitKeeper } from "./permit-keeper.ts";
 import { Readiness } from "./readiness.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
@@ -46,14 +46,14 @@ export class BackupWriter {
   readonly #points: RecoveryPointIndex;
   readonly #failures: Failures;
   readonly #housekeeper: Housekeeper;
-  readonly #permit: PermitKeeper;
+  readonly #authOff: AuthOffUpdater;
   readonly #readiness: Readiness;
   readonly #pollIntervalMs: number;
-  #checkpoint: Checkpoint;
-  #checkpointWrite: Promise<void> = Promise.resolve();
-  /** When a follower next requests the leader's checkpoint, on the monotonic clock. */
+  #position: BackupPosition;
+  #positionWrite: Promise<void> = Promise.resolve();
+  /** When a follower next requests the leader's position, on the monotonic clock. */
   #followAtMs = 0;
-  /** Consecutive requests that have returned no checkpoint. */
+  /** Consecutive requests that have returned no position. */
   #emptyPolls = 0;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
@@ -64,22 +64,22 @@ export class BackupWriter {
   #followedAtMs: number;
   #isStopping = false;
 
-  private constructor(deps: BackupDependencies, points: RecoveryPointIndex, checkpoint: Checkpoint) {
+  private constructor(deps: BackupDependencies, points: RecoveryPointIndex, position: BackupPosition) {
     const { clock, logger, metrics, settings } = deps;
     this.#deps = deps;
     this.#points = points;
-    this.#checkpoint = checkpoint;
+    this.#position = position;
     this.#followedAtMs = clock.monotonicMs();
     this.#failures = new Failures(clock, logger, metrics.failures);
-    this.#housekeeper = new Housekeeper(deps, () => this.#checkpoint);
-    this.#permit = new PermitKeeper(deps);
-    this.#readiness = new Readiness(deps, () => this.#checkpoint);
+    this.#housekeeper = new Housekeeper(deps, () => this.#position);
+    this.#authOff = new AuthOffUpdater(deps);
+    this.#readiness = new Readiness(deps, () => this.#position);
     this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
   }
 
   static async start(deps: BackupDependencies): Promise<BackupWriter> {
-    const checkpoint = decodeCheckpoint(await deps.checkpoint.read());
-    const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), checkpoint);
+    const position = decodePosition(await deps.position.read());
+    const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), position);
     writer.#schedulePoll();
     deps.logger.problems?.observe(() => writer.#faults());
     return writer;
@@ -92,9 +92,9 @@ export class BackupWriter {
     });
   }
 
-  /** The encoded checkpoint, for peers. */
-  get checkpointText(): string {
-    return encodeCheckpoint({ ...this.#checkpoint, hasKey: this.#deps.keyIds.length > 0 });
+  /** The encoded position, for peers. */
+  get positionText(): string {
+    return encodePosition({ ...this.#position, hasKey: this.#deps.keyIds.length > 0 });
   }
 
   /** Undefined unless this member is the leader. */
@@ -104,7 +104,7 @@ export class BackupWriter {
 
     const timeline = this.#timeline;
     const wallMs = clock.wallMs();
-    const isRestorable = !this.#housekeeper.hasProblem && !this.#permit.isMissing;
+    const isRestorable = !this.#housekeeper.hasProblem && !this.#authOff.isMissing;
 
     if (timeline?.chain === undefined) {
       const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
@@ -133,7 +133,7 @@ export class BackupWriter {
 
   #followerFaults(): Fault[] {
     // While the setting is first rolled out, there is no backup yet.
-    const hasStopped = this.#checkpoint.written !== undefined && this.#emptyPolls >= emptyPollsMax;
+    const hasStopped = this.#position.written !== undefined && this.#emptyPolls >= emptyPollsMax;
     if (!hasStopped || this.#deps.server.hasSplitBrain) return [];
 
     const remedy = "set the same backup-to on every member";
@@ -153,7 +153,7 @@ export class BackupWriter {
     const { clock, settings } = this.#deps;
 
     const isNewLeader = clock.monotonicMs() - this.#followedAtMs < takeoverMsMax;
-    const searchesBackup = this.#timeline === undefined && this.#checkpoint.written !== undefined;
+    const searchesBackup = this.#timeline === undefined && this.#position.written !== undefined;
     if (isNewLeader && searchesBackup) return undefined;
 
     const isLate = clock.wallMs() - latestMs > settings.delayMs + lateAfterMs;
@@ -248,36 +248,36 @@ export class BackupWriter {
     if (!this.#timeline?.monitor.isChecking) this.#housekeeper.poll(this.#timeline);
   }
 
-  /** Keeps the checkpoint current, because the leader may be gone when this member needs it. Never rejects. */
+  /** Keeps the position current, because the leader may be gone when this member needs it. Never rejects. */
   async #followLeader(): Promise<void> {
     const { clock, settings } = this.#deps;
     if (clock.monotonicMs() < this.#followAtMs) return;
 
     // No other request starts while this one is pending.
     this.#followAtMs = Number.POSITIVE_INFINITY;
-    await this.#adoptPeerCheckpoint();
+    await this.#adoptPeerPosition();
 
     const delayMs = Math.min(settings.delayMs, this.#emptyPolls > 0 ? emptyPollMs : Infinity);
-    const intervalMs = this.#checkpoint.written === undefined ? 0 : delayMs;
+    const intervalMs = this.#position.written === undefined ? 0 : delayMs;
     this.#followAtMs = clock.monotonicMs() + Math.max(intervalMs, pollIntervalMsMax);
   }
 
   /** Returns whether a peer knew a later timeline than this member. Never rejects. */
-  async #adoptPeerCheckpoint(): Promise<boolean> {
-    // A peer that joined before a break was settled has the checkpoint of the replaced history.
-    const replaced = this.#checkpoint.epoch?.replaces.map(({ timeline }) => timeline) ?? [];
-    const texts = await this.#deps.peerCheckpoints();
+  async #adoptPeerPosition(): Promise<boolean> {
+    // A peer that joined before a bump was settled has the position of the replaced history.
+    const replaced = this.#position.generation?.replaces.map(({ timeline }) => timeline) ?? [];
+    const texts = await this.#deps.peerPositions();
     const isEmptyPoll = !texts.some(Boolean) && !this.#deps.server.lacksLeader;
     this.#emptyPolls = isEmptyPoll ? this.#emptyPolls + 1 : 0;
 
     const peers = texts
-      .map(decodeCheckpoint)
+      .map(decodePosition)
       .filter(({ written }) => !replaced.includes(written?.timeline ?? ""));
     if (this.#isStopping || this.#timeline !== undefined) return false;
 
-    const own = this.#checkpoint;
-    const indexOf = ({ written }: Checkpoint) => written?.index ?? -1;
-    const hasOwnTimeline = ({ written }: Checkpoint) => written?.timeline === own.written?.timeline;
+    const own = this.#position;
+    const indexOf = ({ written }: BackupPosition) => written?.index ?? -1;
+    const hasOwnTimeline = ({ written }: BackupPosition) => written?.timeline === own.written?.timeline;
     const latest = peers.reduce((best, peer) => (indexOf(peer) > indexOf(best) ? peer : best), own);
     const isLater = !hasOwnTimeline(latest);
 
@@ -286,9 +286,9 @@ export class BackupWriter {
     const target = adoptIdentity(this.#deps.directory, own.target, source.target);
     if (isLater) {
       await this.#deps.history?.clear().catch(() => {});
-      await this.#saveCheckpoint({ ...latest, target, isFromPeer: true, hasKey: undefined });
+      await this.#savePosition({ ...latest, target, isFromPeer: true, hasKey: undefined });
     } else if (source.verified?.last !== own.verified?.last) {
-      await this.#saveCheckpoint({ ...own, verified: source.verified });
+      await this.#savePosition({ ...own, verified: source.verified });
     }
 
     await this.#saveIdentity(target);
@@ -296,28 +296,28 @@ export class BackupWriter {
   }
 
   async #saveIdentity(target: TargetIdentity | undefined): Promise<void> {
-    const known = this.#checkpoint.target;
+    const known = this.#position.target;
     const isUnchanged = target?.id === known?.id && target?.directory === known?.directory;
-    if (!isUnchanged) await this.#saveCheckpoint({ ...this.#checkpoint, target });
+    if (!isUnchanged) await this.#savePosition({ ...this.#position, target });
   }
 
   /** @throws BackupTargetError if the target is not the one that this cluster has been using. */
   async #confirmTarget(): Promise<void> {
-    const { target, directory, peerCheckpoints } = this.#deps;
-    if (directory !== "" && this.#checkpoint.target === undefined) {
-      const texts = await peerCheckpoints();
-      const peer = texts.map(decodeCheckpoint).find((one) => one.target);
+    const { target, directory, peerPositions } = this.#deps;
+    if (directory !== "" && this.#position.target === undefined) {
+      const texts = await peerPositions();
+      const peer = texts.map(decodePosition).find((one) => one.target);
       await this.#saveIdentity(adoptIdentity(directory, undefined, peer?.target));
     }
 
-    const identity = await confirmIdentity(target, directory, this.#checkpoint, () => this.#newId());
+    const identity = await confirmIdentity(target, directory, this.#position, () => this.#newId());
     await this.#saveIdentity(identity);
   }
 
   async #prepareTarget(startsTimeline: boolean): Promise<void> {
     await this.#confirmTarget();
-    if (startsTimeline) this.#permit.invalidate();
-    await this.#permit.update();
+    if (startsTimeline) this.#authOff.invalidate();
+    await this.#authOff.update();
   }
 
   #newId(): string {
@@ -338,7 +338,7 @@ export class BackupWriter {
       log.retain(timeline.sentIndex);
     }
 
-    if (this.#permit.isDue) await this.#prepareTarget(false);
+    if (this.#authOff.isDue) await this.#prepareTarget(false);
     await timeline.snapshotIfDue();
     if (!timeline.lacksSnapshot) this.#failures.succeeded();
   }
@@ -352,28 +352,28 @@ export class BackupWriter {
     const heads = await readHeads(deps.target);
     await this.#checkEncryption([...heads.values()]);
 
-    // The comparison may replace the checkpoint's file, so this member's own writes to it must be complete.
-    await this.#checkpointWrite;
+    // The comparison may replace the position's file, so this member's own writes to it must be complete.
+    await this.#positionWrite;
     const mustReload = await deps.history?.beforeUpload();
-    if (mustReload) this.#checkpoint = decodeCheckpoint(await deps.checkpoint.read());
+    if (mustReload) this.#position = decodePosition(await deps.position.read());
 
     const found = await this.#findParent(heads);
     this.#logStart(found);
 
-    const { id, replaces = [] } = found?.epoch ?? this.#checkpoint.epoch ?? {};
+    const { id, replaces = [] } = found?.generation ?? this.#position.generation ?? {};
     const context = {
       deps,
       points: this.#points,
-      epoch: { id: id || this.#newId(), replaces },
-      saveCheckpoint: (checkpoint: Checkpoint) =>
-        this.#saveCheckpoint({
-          ...checkpoint,
-          verified: this.#checkpoint.verified,
-          target: this.#checkpoint.target,
+      generation: { id: id || this.#newId(), replaces },
+      savePosition: (position: BackupPosition) =>
+        this.#savePosition({
+          ...position,
+          verified: this.#position.verified,
+          target: this.#position.target,
         }),
       prepareTarget: (startsTimeline: boolean) => this.#prepareTarget(startsTimeline),
-      verifiedFiles: () => this.#checkpoint.verified,
-      saveVerified: (verified: VerifiedFiles) => this.#saveCheckpoint({ ...this.#checkpoint, verified }),
+      verifiedFiles: () => this.#position.verified,
+      saveVerified: (verified: VerifiedFiles) => this.#savePosition({ ...this.#position, verified }),
       onStall: (error: Error) => this.#failures.failed(error),
       onBacklog: () => deps.clock.nextIteration(() => this.#poll()),
     };
@@ -396,7 +396,7 @@ export class BackupWriter {
 
   /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */
   async #checkEncryption(heads: readonly TimelineHead[]): Promise<void> {
-    const { keyIds, peerCheckpoints } = this.#deps;
+    const { keyIds, peerPositions } = this.#deps;
     if (keyIds.length > 0) return this.#warnAboutPlaintext(heads);
 
     const encrypted = heads.findLast(({ info }) => info?.keyId !== undefined);
@@ -404,8 +404,8 @@ export class BackupWriter {
     if (heads.length > 0) return;
 
     // An empty target does not show whether the backup is meant to be encrypted.
-    const texts = await peerCheckpoints();
-    const peerHasKey = texts.some((text) => decodeCheckpoint(text).hasKey);
+    const texts = await peerPositions();
+    const peerHasKey = texts.some((text) => decodePosition(text).hasKey);
     if (peerHasKey) throw new BackupKeyError("another member has --backup-key-file, and this one does not");
   }
 
@@ -422,21 +422,21 @@ export class BackupWriter {
   }
 
   async #findParent(heads: ReadonlyMap<string, TimelineHead>): Promise<FoundParent | undefined> {
-    const found = await findParent(this.#deps, heads, this.#checkpoint);
+    const found = await findParent(this.#deps, heads, this.#position);
     if (found !== undefined) return found;
 
     // A member that has just joined may not have polled the previous leader yet.
-    const hasAdopted = await this.#adoptPeerCheckpoint();
+    const hasAdopted = await this.#adoptPeerPosition();
     if (!hasAdopted) return undefined;
-    return findParent(this.#deps, await readHeads(this.#deps.target), this.#checkpoint);
+    return findParent(this.#deps, await readHeads(this.#deps.target), this.#position);
   }
 
-  #saveCheckpoint(checkpoint: Checkpoint): Promise<void> {
-    this.#checkpoint = checkpoint;
-    const write = () => this.#deps.checkpoint.replace(encodeCheckpoint(checkpoint));
+  #savePosition(position: BackupPosition): Promise<void> {
+    this.#position = position;
+    const write = () => this.#deps.position.replace(encodePosition(position));
     // A full data disk must not stop the backup.
-    this.#checkpointWrite = this.#checkpointWrite.then(write).catch(() => {});
-    return this.#checkpointWrite;
+    this.#positionWrite = this.#positionWrite.then(write).catch(() => {});
+    return this.#positionWrite;
   }
 
   /** Waits for a running snapshot upload: a target that is slower than the writes would otherwise never receive a complete one. */

@@ -1,6 +1,7 @@
 /** Checks in the background that the target still holds everything that the latest recovery point depends on. */
-import type { VerifiedFiles } from "../checkpoint.ts";
+
 import { parseName, type RecoveryPoint } from "../names.ts";
+import type { VerifiedFiles } from "../position.ts";
 import {
   BadFileError,
   type LogFile,
@@ -14,7 +15,7 @@ import { readTimelineFile } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
 /** The files that restore the recovery point `to`: a snapshot and the entries after it. */
-export interface Chain {
+export interface LatestChain {
   readonly snapshot: SnapshotFile;
   readonly sources: readonly LogSource[];
   readonly to: RecoveryPoint;
@@ -62,9 +63,9 @@ export class ChainMonitor {
   #listedFiles = 0;
   #isProbing = false;
   #isWalking = false;
-  #chain: Chain | undefined;
+  #chain: LatestChain | undefined;
   /** The chain of the last walk that found nothing wrong. */
-  #intact: Chain | undefined;
+  #intact: LatestChain | undefined;
 
   constructor(context: MonitorContext, signal: AbortSignal, onBroken: (broken: BrokenChain) => void) {
     this.#context = context;
@@ -91,7 +92,7 @@ export class ChainMonitor {
   }
 
   /** Starts the checks that are due, and does not wait for them. */
-  poll(chain: Chain): void {
+  poll(chain: LatestChain): void {
     const nowMs = this.#context.deps.clock.monotonicMs();
     const isNew = chain.snapshot !== this.#chain?.snapshot;
     if (isNew || chain.to.index !== this.#chain?.to.index) this.#changedMs = nowMs;
@@ -138,7 +139,7 @@ export class ChainMonitor {
       this.#report({ snapshot, reason: `${snapshot.name} is missing`, restorable: undefined });
   }
 
-  async #walk(chain: Chain, listsAll: boolean): Promise<void> {
+  async #walk(chain: LatestChain, listsAll: boolean): Promise<void> {
     const { deps, verifiedFiles, saveVerified } = this.#context;
     const { snapshot } = chain;
     const known = verifiedFiles();
@@ -167,7 +168,7 @@ export class ChainMonitor {
   }
 
   /** Discards `walked.verified` if the size of those files has changed. @throws BadFileError if a file is missing. */
-  async #checkListing({ snapshot, sources, to }: Chain, walked: Walked): Promise<void> {
+  async #checkListing({ snapshot, sources, to }: LatestChain, walked: Walked): Promise<void> {
     const { target } = this.#context.deps;
     const { verified } = walked;
     const timelines = new Set([snapshot.timeline]);
@@ -197,7 +198,7 @@ export class ChainMonitor {
   }
 
   /** Reads the files after `walked.verified`, and advances it. @throws BadFileError */
-  async #readNewFiles({ snapshot, sources, to }: Chain, walked: Walked): Promise<void> {
+  async #readNewFiles({ snapshot, sources, to }: LatestChain, walked: Walked): Promise<void> {
     const { target } = this.#context.deps;
     const verify = async (file: SnapshotFile | LogFile, bytes: number) => {
       await this.#check(() => verifyFile(target, file, this.#signal));

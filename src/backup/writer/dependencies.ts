@@ -69,16 +69,16 @@ export interface BackupDependencies {
   readonly server: BackedUpServer;
   readonly log: Pick<ReplicatedLog, "readCommitted" | "retain">;
   readonly points: RecoveryPointsFile;
-  /** The local file that stores this member's `Checkpoint` (../checkpoint.ts). */
-  readonly checkpoint: Pick<TextFile, "read" | "replace">;
+  /** The local file that stores this member's `BackupPosition` (../position.ts). */
+  readonly position: Pick<TextFile, "read" | "replace">;
   /**
-   * Returns the peers' encoded checkpoints: only the leader's on a follower, and those of all responding
+   * Returns the peers' encoded positions: only the leader's on a follower, and those of all responding
    * peers on the leader. Never rejects.
    */
-  readonly peerCheckpoints: () => Promise<readonly string[]>;
+  readonly peerPositions: () => Promise<readonly string[]>;
   /** What the member has yet to settle with the backup. */
   readonly history?: {
-    /** Resolves with true if it has replaced the checkpoint. Rejects if no timeline may start. */
+    /** Resolves with true if it has replaced the position. Rejects if no timeline may start. */
     beforeUpload(): Promise<boolean>;
     /** Called when a peer has started a timeline for this member's log. */
     clear(): Promise<void>;

@@ -45,7 +45,7 @@ describe("BackupWriter with keys", () => {
     const member = await TestMember.start(target);
     for (const keys of [undefined, a, a, rotated, b]) await lead(member, keys);
     assert.deepEqual(await snapshotKeys(target), [undefined, a.ids[0], b.ids[0]]);
-    assert.deepEqual(await member.windows(), [[4, 20]]);
+    assert.deepEqual(await member.chains(), [[4, 20]]);
   });
 
   it("writes no plaintext to an empty target if a peer has a key", async () => {
@@ -65,14 +65,14 @@ describe("BackupWriter with keys", () => {
     await lead(member, a);
     const names = [...target.files.keys()];
     await lead(member, undefined);
-    // As after a break in the history.
-    const { checkpointText } = member;
-    member.checkpointText = "";
+    // As after a revision bump.
+    const { positionText } = member;
+    member.positionText = "";
     await lead(member, undefined);
-    member.checkpointText = checkpointText;
+    member.positionText = positionText;
     await lead(member, b);
     assert.deepEqual([...target.files.keys()], names);
     await lead(member, rotated);
-    assert.deepEqual(await member.windows(), [[4, 20]]);
+    assert.deepEqual(await member.chains(), [[4, 20]]);
   });
 });

@@ -3,22 +3,22 @@
 import { decodeEntries, type EntryRun, entryOverheadBytes } from "../../codec/entry-record.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Checkpoint } from "../checkpoint.ts";
 import { fingerprintOf, isSameEntry } from "../fingerprint.ts";
-import { epochOf, type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
+import { generationOf, type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
+import type { BackupPosition } from "../position.ts";
 import { BackupKeyError, type BadFileError } from "../read-files.ts";
 import { redactEntries } from "../redact-entries.ts";
-import type { Epoch, TimelineLink } from "../timeline-file.ts";
+import type { Generation, TimelineLink } from "../timeline-file.ts";
 import { ancestry, recentFilesMax, scanTimeline, type TimelineHead } from "../timelines.ts";
-import type { Chain } from "./chain-monitor.ts";
+import type { LatestChain } from "./chain-monitor.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
 export interface FoundParent {
   readonly parent: TimelineLink;
   readonly grandparent: TimelineLink | undefined;
-  readonly epoch: Epoch | undefined;
+  readonly generation: Generation | undefined;
   /** The chain to extend, or the reason why a snapshot is needed. */
-  readonly resume: Chain | string;
+  readonly resume: LatestChain | string;
   /** The chain has files that are not encrypted with the current key. Its entries continue, and a snapshot is due at once. */
   readonly hasOtherKey: boolean;
 }
@@ -41,31 +41,31 @@ const searchedFilesMax = 100_000;
 export async function findParent(
   deps: BackupDependencies,
   heads: Heads,
-  checkpoint: Checkpoint,
+  position: BackupPosition,
 ): Promise<FoundParent | undefined> {
   const { target, member, server, keyIds } = deps;
-  const own = checkpoint.written && heads.get(checkpoint.written.timeline);
+  const own = position.written && heads.get(position.written.timeline);
 
   for (const history of await readCandidates(deps, heads, own)) {
     const { tip, endIndex } = history;
     if (endIndex > server.applied.index) continue;
 
-    // The entries decide whose history this is. If the log does not reach back to them, the checkpoint does.
+    // The entries decide whose history this is. If the log does not reach back to them, the position does.
     const { entries, badFile } = await fingerprintOf(target, history);
     const isInLog = await logHolds(deps, entries);
-    const isOwn = isInLog ?? followsCheckpoint(history, heads, checkpoint, member.memberId);
+    const isOwn = isInLog ?? followsPosition(history, heads, position, member.memberId);
 
-    // Without a checkpoint, only the entries could show that the history is another cluster's.
+    // Without a position, only the entries could show that the history is another cluster's.
     const mayBeOwn = isOwn || own === undefined;
     if (mayBeOwn && lacksKey(tip, badFile, keyIds)) throw badFile;
     if (!isOwn) continue;
 
     const resume = reasonForSnapshot(history, badFile, isInLog) ?? (await resumeAfter(deps, history));
-    const rememberedParent = tip.id === own?.id ? checkpoint.parent : undefined;
+    const rememberedParent = tip.id === own?.id ? position.parent : undefined;
     return {
       parent: linkTo(history, resume),
       grandparent: tip.parent ?? rememberedParent,
-      epoch: epochOf(history),
+      generation: generationOf(history),
       resume,
       hasOtherKey: hasOtherKey(resume, heads, keyIds[0]),
     };
@@ -105,7 +105,7 @@ function reasonForSnapshot(
   if (isInLog) return undefined;
 
   // The log of an automatically restored cluster starts at the snapshot that the restore uploaded.
-  const startsLog = history.segments.length === 0 && Boolean(epochOf(history)?.replaces.length);
+  const startsLog = history.segments.length === 0 && Boolean(generationOf(history)?.replaces.length);
   return startsLog ? undefined : "the WAL does not reach back to the end of the backup";
 }
 
@@ -134,11 +134,11 @@ async function recentHistory(
   const lineage: LineagePart[] = [];
   for (const { timeline: head, through } of ancestry(tip, heads)) {
     lineage.unshift({ timeline: await scanTimeline(target, head, { skipSizes: true }), through });
-    const { windows, segments } = historyOf(lineage);
+    const { chains, segments } = historyOf(lineage);
     const files = segments.reduce((sum, segment) => sum + segment.files, 0);
     if (files >= searchedFilesMax) break;
 
-    const hasSnapshotWithEntries = windows.some((window) => window.segments.length > 0);
+    const hasSnapshotWithEntries = chains.some((chain) => chain.segments.length > 0);
     if (files >= recentFilesMax && hasSnapshotWithEntries) break;
   }
   return historyOf(lineage);
@@ -147,18 +147,18 @@ async function recentHistory(
 async function resumeAfter({ log }: BackupDependencies, history: History): Promise<FoundParent["resume"]> {
   const lastEntryIndex = history.segments.reduce((max, { last }) => Math.max(max, last.index), 0);
   const lastIndex = lastEntryIndex || history.endIndex;
-  const window = history.windows.find(({ to }) => to.index === lastIndex);
-  if (window === undefined) return "the latest entries have no snapshot, or entries before them are missing";
+  const chain = history.chains.find(({ to }) => to.index === lastIndex);
+  if (chain === undefined) return "the latest entries have no snapshot, or entries before them are missing";
 
-  const snapshot = window.snapshots.at(-1)!;
+  const snapshot = chain.snapshots.at(-1)!;
   const sources = sourcesAfter(history, snapshot.index).map((source) => ({
     ...source,
     through: Math.min(source.through, lastIndex),
   }));
   try {
     // Rejects if the log was trimmed past the end of the chain.
-    await log.readCommitted(window.to.index);
-    return { snapshot, sources, to: window.to };
+    await log.readCommitted(chain.to.index);
+    return { snapshot, sources, to: chain.to };
   } catch (error) {
     return (error as Error).message;
   }
@@ -193,13 +193,13 @@ async function logHolds(
 }
 
 /**
- * Whether only other members have written since the checkpoint. A timeline with this member's ID may come
+ * Whether only other members have written since the position. A timeline with this member's ID may come
  * from a copy of its data directory.
  */
-function followsCheckpoint(
+function followsPosition(
   { tip, endIndex }: History,
   heads: Heads,
-  { written, isFromPeer }: Checkpoint,
+  { written, isFromPeer }: BackupPosition,
   memberId: string,
 ): boolean {
   for (const { timeline, through } of ancestry<TimelineHead>(tip, heads, endIndex)) {

@@ -4,8 +4,8 @@
  */
 import type { Fault } from "../../lib/problems.ts";
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
-import type { Checkpoint } from "../checkpoint.ts";
-import { epochOf, type History, isReplacedBy } from "../histories.ts";
+import { generationOf, type History, isReplacedBy } from "../histories.ts";
+import type { BackupPosition } from "../position.ts";
 import { runAhead } from "../read-files.ts";
 import { replacedHistories } from "../replaced-histories.ts";
 import { describeWriter } from "../timeline-file.ts";
@@ -27,7 +27,7 @@ const recheckFraction = 1 / 256;
 
 export class Housekeeper {
   readonly #deps: BackupDependencies;
-  readonly #checkpoint: () => Checkpoint;
+  readonly #position: () => BackupPosition;
   readonly #otherWriters: OtherWriters;
   #running: AbortController | undefined;
   #dueMs = 0;
@@ -50,9 +50,9 @@ export class Housekeeper {
   #probedMs = 0;
   #probedTip: string | undefined;
 
-  constructor(deps: BackupDependencies, checkpoint: () => Checkpoint) {
+  constructor(deps: BackupDependencies, position: () => BackupPosition) {
     this.#deps = deps;
-    this.#checkpoint = checkpoint;
+    this.#position = position;
     this.#otherWriters = new OtherWriters(deps);
   }
 
@@ -185,18 +185,18 @@ export class Housekeeper {
     if (own === undefined) return;
 
     // A history that grows no longer counts as replaced. Otherwise an idle cluster would lose its backup to a test server.
-    const isReplaced = catalog.histories.some((other) => isReplacedBy(own, epochOf(other)));
+    const isReplaced = catalog.histories.some((other) => isReplacedBy(own, generationOf(other)));
     if (snapshot && isReplaced) this.#deps.server.proposeNoOp?.();
 
     if (snapshot && !this.hasProblem) this.#logReplacedHistories(catalog);
 
-    const verified = writer ? writer.monitor.verified?.name : this.#checkpoint().verified?.snapshot;
+    const verified = writer ? writer.monitor.verified?.name : this.#position().verified?.snapshot;
     await this.#removeExpired(catalog, this.#retentionContext(own, verified), signal);
   }
 
   /** The history of a member that cannot start a timeline. If the target is full, only retention lets it continue. */
   #earlierHistory(catalog: Catalog): History | undefined {
-    const history = historyWithTip(catalog, [this.#checkpoint().written?.timeline]);
+    const history = historyWithTip(catalog, [this.#position().written?.timeline]);
     // A history that is ahead of this data belongs to the server that this one was copied from.
     const isAhead = history !== undefined && history.endIndex > this.#deps.server.applied.index;
     return isAhead ? undefined : history;
@@ -253,7 +253,7 @@ export class Housekeeper {
     for (const history of histories) {
       if (history === own) continue;
 
-      const { tip, windows, endIndex } = history;
+      const { tip, chains, endIndex } = history;
       const previousEnd = history.lineage
         .map(({ timeline }) => previous.get(timeline.id))
         .findLast((index) => index !== undefined);
@@ -268,7 +268,7 @@ export class Housekeeper {
       // A later history may only have had its revision raised by a restore.
       const isEarlier = tip.id < own.lineage[0]!.timeline.id;
       const { revision } = server.applied;
-      const backupRevision = windows.at(-1)?.to.revision ?? 0;
+      const backupRevision = chains.at(-1)?.to.revision ?? 0;
       const suggestsLostDisk = isEarlier && backupRevision >= 2 * revision;
 
       if (hasGrown) {

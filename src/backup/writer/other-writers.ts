@@ -43,10 +43,10 @@ export class OtherWriters {
     this.#timelines = new Set([...directories.filter(isTimelineId), ...catalog.timelines.keys()]);
 
     const others = catalog.histories.filter((history) => history !== own);
-    this.#ends = others.map(({ tip, windows }) => {
+    this.#ends = others.map(({ tip, chains }) => {
       // A history does not count until its first snapshot is complete.
-      const prefix = `${tip.id}/${windows.length === 0 ? "snapshot" : "entries"}-`;
-      const lastName = windows.length === 0 ? "" : (tip.segments.at(-1)?.last.name ?? "");
+      const prefix = `${tip.id}/${chains.length === 0 ? "snapshot" : "entries"}-`;
+      const lastName = chains.length === 0 ? "" : (tip.segments.at(-1)?.last.name ?? "");
       const known = this.#ends.find((end) => end.prefix === prefix && end.lastName === lastName);
       return known ?? { prefix, lastName, sinceMs: nowMs, dueMs: nowMs };
     });

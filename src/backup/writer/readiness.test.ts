@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
 import type { BackupKeys } from "../keys.ts";
+import { decodePosition, encodePosition } from "../position.ts";
 import { BackupTargetError } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { link, TestBackup } from "../testing/test-backup.ts";
@@ -22,11 +22,11 @@ async function follower({ keyId, ...changes }: Partial<TestMember> & { keyId?: s
   const written = link(backup.timeline({ keyId }, "snapshot 10"), 10);
   backup.target.files.set(".etclite-target-one", new Uint8Array(0));
 
-  const leader = { checkpointText: encodeCheckpoint({ written, target: { directory: "/nas", id: "one" } }) };
+  const leader = { positionText: encodePosition({ written, target: { directory: "/nas", id: "one" } }) };
   const member = Object.assign(await TestMember.start(changes.target ?? backup.target), {
     isLeaderReady: false,
     directory: "/nas",
-    checkpointText: leader.checkpointText,
+    positionText: leader.positionText,
     peers: [{ writer: leader }],
     ...changes,
   });
@@ -65,7 +65,7 @@ describe("a follower's check of its key", () => {
 
   it("leaves time for its own restart after the leader has changed the key", async () => {
     const { backup, leader, member } = await follower({ keyId: "old", keys: keysWith("old") });
-    leader.checkpointText = encodeCheckpoint({ written: link(backup.timeline({ keyId: "new" }), 20) });
+    leader.positionText = encodePosition({ written: link(backup.timeline({ keyId: "new" }), 20) });
     assert.equal(await advanceMinutes(member, 14), "");
     assert.match(await advanceMinutes(member, 3), /encrypted with key new/);
   });
@@ -127,14 +127,14 @@ describe("a follower's check of its target", () => {
 
       const moved = new TestBackup(target);
       moved.timeline({});
-      leader.checkpointText = encodeCheckpoint({ written: link(moved.timeline({ keyId: "new" }), 20) });
+      leader.positionText = encodePosition({ written: link(moved.timeline({ keyId: "new" }), 20) });
       await member.advance(15_000);
       assert.equal(problemsOf(member), "");
     });
   }
 
   it("accepts an empty target while no leader has the setting", async () => {
-    const { member } = await follower({ target: new MemoryTarget(), checkpointText: "", peers: [] });
+    const { member } = await follower({ target: new MemoryTarget(), positionText: "", peers: [] });
     assert.equal(await advanceMinutes(member, 20), "");
   });
 
@@ -178,7 +178,7 @@ describe("an idle leader's check of the latest history", () => {
     await member.write(3);
     await member.startWriter();
     assert.equal(await advanceMinutes(member, 2), "");
-    return { backup, member, written: decodeCheckpoint(member.checkpointText).written! };
+    return { backup, member, written: decodePosition(member.positionText).written! };
   }
 
   for (const [directory, minutes] of [
@@ -187,7 +187,7 @@ describe("an idle leader's check of the latest history", () => {
   ] as const) {
     it(`reports a drill in a ${directory ? "directory" : "bucket"} within ${minutes} min, until it is moved away`, async () => {
       const { backup, member, written } = await idleLeader(directory);
-      const drill = backup.timeline({ epoch: { id: "drill", replaces: [written] } }, "snapshot 50");
+      const drill = backup.timeline({ generation: { id: "drill", replaces: [written] } }, "snapshot 50");
       assert.match(await advanceMinutes(member, minutes), /has replaced that of this cluster/);
 
       for (const name of backup.target.files.keys())
@@ -199,7 +199,7 @@ describe("an idle leader's check of the latest history", () => {
 
   it("reports a drill whose first snapshot takes long", async () => {
     const { backup, member, written } = await idleLeader("/nas");
-    const drill = backup.timeline({ epoch: { id: "drill", replaces: [written] } }, "snapshot 50");
+    const drill = backup.timeline({ generation: { id: "drill", replaces: [written] } }, "snapshot 50");
     const { files } = backup.target;
     const [name, bytes] = [...files].find(([name]) => name.startsWith(`${drill}/snapshot`))!;
     files.delete(name);
@@ -227,10 +227,10 @@ describe("an idle leader's check of the latest history", () => {
     const [name, bytes] = [...files].at(-1)!;
     files.delete(name);
 
-    const checkpointText = encodeCheckpoint({ epoch: { id: "restored", replaces: [link(old, 2)] } });
+    const positionText = encodePosition({ generation: { id: "restored", replaces: [link(old, 2)] } });
     const member = Object.assign(await TestMember.start(backup.target), {
       directory: "/nas",
-      checkpointText,
+      positionText,
     });
     await member.write(3);
     await member.startWriter();

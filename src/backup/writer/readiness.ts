@@ -5,7 +5,7 @@
  */
 import { messageOf } from "../../lib/caught.ts";
 import type { Fault } from "../../lib/problems.ts";
-import type { Checkpoint } from "../checkpoint.ts";
+import type { BackupPosition } from "../position.ts";
 import { BackupTargetError } from "../target.ts";
 import { requireIdentity } from "../target-identity.ts";
 import { readTimelineFile } from "../timeline-file.ts";
@@ -35,7 +35,7 @@ interface Finding {
 
 export class Readiness {
   readonly #deps: BackupDependencies;
-  readonly #checkpoint: () => Checkpoint;
+  readonly #position: () => BackupPosition;
   readonly #target: RepeatedCheck;
   readonly #keyFile: RepeatedCheck;
   /** The timeline that was last requested. */
@@ -47,9 +47,9 @@ export class Readiness {
   /** Whether this process once had the cluster's key. If it lacks the key now, its own restart is probably next. */
   #hadClusterKey = false;
 
-  constructor(deps: BackupDependencies, checkpoint: () => Checkpoint) {
+  constructor(deps: BackupDependencies, position: () => BackupPosition) {
     this.#deps = deps;
-    this.#checkpoint = checkpoint;
+    this.#position = position;
 
     const probeMs = probeIntervalMs(deps);
     const isBucket = deps.directory === "";
@@ -63,7 +63,7 @@ export class Readiness {
   /** Starts the checks that are due, and does not wait for them. */
   poll(): void {
     // A new timeline may have another key, or be in another target.
-    const isNewTimeline = this.#checkpoint().written?.timeline !== this.#timeline;
+    const isNewTimeline = this.#position().written?.timeline !== this.#timeline;
     this.#target.poll(isNewTimeline);
     this.#keyFile.poll(false);
   }
@@ -86,14 +86,14 @@ export class Readiness {
 
   async #checkTarget(): Promise<Finding | undefined> {
     const { target, directory, local } = this.#deps;
-    const checkpoint = this.#checkpoint();
-    const timeline = checkpoint.written?.timeline;
+    const position = this.#position();
+    const timeline = position.written?.timeline;
     this.#timeline = timeline;
 
     const isDirectory = directory !== "";
     try {
       if (isDirectory) {
-        await requireIdentity(target, directory, checkpoint);
+        await requireIdentity(target, directory, position);
         await local.requireWritable(directory);
 
         // The directory may be a mounted bucket, which serves the two checks above from its cache. To read the timeline file, it

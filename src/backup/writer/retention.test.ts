@@ -81,7 +81,7 @@ describe("retention", () => {
     const replaces = [link(backup.timeline({ retentionMs: 1000, log: "b" }, ...threeSnapshots), 40)];
     backup.timeline({ retentionMs: 1000, log: "c" }, ...threeSnapshots);
     backup.timeline({ retentionMs: 1000, log: "d" }, "entries 31-40");
-    const own = backup.timeline({ epoch: { id: "drill", replaces } }, "snapshot 50", "snapshot 60");
+    const own = backup.timeline({ generation: { id: "drill", replaces } }, "snapshot 50", "snapshot 60");
     const strict = { own, retentionSeconds: 1, keep: 1, observedSeconds: 100 * day };
     assert.deepEqual(await expired(backup, strict), ["snapshot 50"]);
   });

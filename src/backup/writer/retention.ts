@@ -39,7 +39,7 @@ interface Kept {
 
 /**
  * Yields the expired files in batches. A batch must be deleted before the next one, and its files may be deleted in any order.
- * Snapshots come first, oldest first, so that an interrupted run leaves no window with a hole.
+ * Snapshots come first, oldest first, so that an interrupted run leaves no chain with a hole.
  */
 export async function* expiredFiles(
   target: BackupTarget,

@@ -1,13 +1,18 @@
 /** Writes timelines while this member is the leader: entries as they are applied, and periodic snapshots in the background. */
 
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
-import type { Checkpoint } from "../checkpoint.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
+import type { BackupPosition } from "../position.ts";
 import type { LogSource, SnapshotFile } from "../read-files.ts";
 import type { BackupContent } from "../target.ts";
-import { type Epoch, encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
-import { type BrokenChain, type Chain, ChainMonitor, type MonitorContext } from "./chain-monitor.ts";
+import {
+  encodeTimelineFile,
+  type Generation,
+  type TimelineInfo,
+  type TimelineLink,
+} from "../timeline-file.ts";
+import { type BrokenChain, ChainMonitor, type LatestChain, type MonitorContext } from "./chain-monitor.ts";
 import type { FoundParent } from "./find-parent.ts";
 import { EntriesGatherer } from "./gather-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
@@ -27,9 +32,9 @@ const unchangedIntervals = 7;
 
 export interface WriterContext extends MonitorContext {
   readonly points: RecoveryPointIndex;
-  readonly epoch: Epoch;
+  readonly generation: Generation;
   /** Never rejects. */
-  readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
+  readonly savePosition: (position: BackupPosition) => Promise<void>;
   /** Runs before each upload. Rejects if nothing may be written to the target. */
   readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
   readonly onStall: (error: Error) => void;
@@ -149,7 +154,7 @@ export class TimelineWriter {
   }
 
   /** Undefined while the uploaded entries cannot be restored. */
-  get chain(): Chain | undefined {
+  get chain(): LatestChain | undefined {
     if (this.#base === undefined) return undefined;
     const own = { timeline: this.#timeline.id, startIndex: this.#startIndex, through: this.#sent.index };
     const to = this.#base.index > this.#sent.index ? this.#base : this.#sent;
@@ -329,19 +334,19 @@ export class TimelineWriter {
     await this.#createMetadata();
     const { id, parent } = this.#timeline;
     const index = Math.max(lastIndex, this.#snapshotIndex) as RaftIndex;
-    await this.#context.saveCheckpoint({
+    await this.#context.savePosition({
       written: { timeline: id, index },
       parent,
-      epoch: this.#context.epoch,
+      generation: this.#context.generation,
     });
   }
 
   async #createMetadata(): Promise<void> {
     const { id, hasMetadata, beginMs, parent, grandparent, followsGap } = this.#timeline;
     if (hasMetadata) return;
-    const { deps, epoch } = this.#context;
+    const { deps, generation } = this.#context;
     const { retentionMs, snapshotIntervalMs } = deps.settings;
-    const links = { parent, grandparent, followsGap, epoch };
+    const links = { parent, grandparent, followsGap, generation };
     const settings = { keyId: deps.keyIds[0], retentionMs, snapshotIntervalMs };
     const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, ...settings });
     await this.#upload(

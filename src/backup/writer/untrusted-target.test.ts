@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { grantPermit, hasPermit } from "../auth-permit.ts";
-import { decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
+import { createAuthOffMarker, hasAuthOffMarker } from "../auth-off-marker.ts";
 import { EncryptedTarget } from "../encrypted-target.ts";
 import { generateKeyFile } from "../keys.ts";
+import { decodePosition, encodePosition } from "../position.ts";
 import { BackupTargetError, createText } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { link, TestBackup } from "../testing/test-backup.ts";
@@ -60,7 +60,7 @@ describe("the identity of a directory target", () => {
         await member.startWriter();
       } else target.files.set(/touch '.*?(\.etclite[^']*)'/.exec(logOf(member))![1]!, new Uint8Array(0));
       await member.advance(15_000);
-      assert.deepEqual([await member.windows(), member.ageSeconds], [[[3, 3]], 0]);
+      assert.deepEqual([await member.chains(), member.ageSeconds], [[[3, 3]], 0]);
     });
   }
 
@@ -82,7 +82,7 @@ describe("the identity of a directory target", () => {
     target.files.clear();
     mount();
     await next.advance(6000);
-    assert.deepEqual(await next.windows(), [[3, 4]]);
+    assert.deepEqual(await next.chains(), [[3, 4]]);
   });
 });
 
@@ -98,9 +98,9 @@ describe("the writer's check of the restore's plan", () => {
       const member = await running(backup.target);
       const replaces = cause.source.includes("separate")
         ? []
-        : [decodeCheckpoint(member.checkpointText).written!];
+        : [decodePosition(member.positionText).written!];
       const tokenDigest = cause.source.includes("token") ? "other" : undefined;
-      backup.timeline({ epoch: { id: "e", replaces }, tokenDigest }, "snapshot 50");
+      backup.timeline({ generation: { id: "e", replaces }, tokenDigest }, "snapshot 50");
       await member.writer.stop();
       await member.startWriter();
       await member.advance(4000);
@@ -132,7 +132,7 @@ describe("the writer's check of the restore's plan", () => {
     const backup = new TestBackup();
     const replaces = [link(backup.timeline({ retentionMs: 1000 }, "snapshot 1"), 1)];
     const member = await running(backup.target, {
-      checkpointText: encodeCheckpoint({ epoch: { id: "e", replaces } }),
+      positionText: encodePosition({ generation: { id: "e", replaces } }),
     });
     assert.deepEqual([await member.histories(), member.ageSeconds], [2, 0]);
     await member.clock.advance(3_600_000);
@@ -142,26 +142,26 @@ describe("the writer's check of the restore's plan", () => {
   });
 });
 
-describe("the permit to restore without authentication", () => {
+describe("the auth-off marker to restore without authentication", () => {
   it("cannot be made from plaintext or from another encrypted file", async () => {
     const inner = new MemoryTarget();
     const target = new EncryptedTarget(inner, await keysFrom(await generateKeyFile()));
-    await grantPermit(inner, "plain");
+    await createAuthOffMarker(inner, "plain");
     await createText(target, "authentication-off-key", "other content");
-    assert.equal(await hasPermit(target), false);
-    await grantPermit(target, "key");
-    assert.equal(await hasPermit(target), true);
+    assert.equal(await hasAuthOffMarker(target), false);
+    await createAuthOffMarker(target, "key");
+    assert.equal(await hasAuthOffMarker(target), true);
   });
 
   it("does not stop the backup if it cannot be deleted", async () => {
     const target = new MemoryTarget();
-    await grantPermit(target, "key");
+    await createAuthOffMarker(target, "key");
     target.remove = () => Promise.reject(new BackupTargetError("deletion is not permitted"));
     const member = await running(target, {
       keys: await keysFrom(await generateKeyFile()),
       isAuthEnabled: true,
     });
-    for (let steps = 0; (await member.windows()).length === 0; steps++) {
+    for (let steps = 0; (await member.chains()).length === 0; steps++) {
       assert.ok(steps < 2000, logOf(member));
       await member.advance(500);
       // Key agreement runs on the thread pool, which the fake clock does not wait for.

@@ -7,7 +7,7 @@ import type { Client } from "../../client/client.ts";
 import { auditLines } from "../../client/methods/explore.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { gzipped, listLogFiles } from "../../lib/runtime/rotated-files.ts";
-import { currentRecords, parseRecord, type TimelineRecord } from "../../server/audit/timelines.ts";
+import { type AuditRecord, currentRecords, parseRecord } from "../../server/audit/segments.ts";
 import type { CtlCall } from "./call.ts";
 
 /** An audit record that describes a change. */
@@ -38,7 +38,7 @@ export interface KeyChange {
 }
 
 /**
- * Returns the key's changes in the current timeline, by revision. Rejects if a file cannot be read.
+ * Returns the key's changes that no restore has undone, by revision. Rejects if a file cannot be read.
  * @param paths One log per member. Rotated files in the same directory are included.
  */
 export async function changesOf(
@@ -52,13 +52,13 @@ export async function changesOf(
   return new Map(currentRecords(logs).map(({ change }) => [BigInt(change!.line.revision), change!]));
 }
 
-interface KeyRecord extends TimelineRecord {
+interface KeyRecord extends AuditRecord {
   readonly change?: KeyChange;
 }
 
 /**
- * Returns the key's changes and the timeline markers. The changes of other keys are dropped, but `currentRecords` must know how far
- * each timeline went, so a record with only the last revision precedes each marker and ends the list.
+ * Returns the key's changes and the segment markers. The changes of other keys are dropped, but `currentRecords` must know how far
+ * each segment went, so a record with only the last revision precedes each marker and ends the list.
  */
 async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
   const records: KeyRecord[] = [];
@@ -66,7 +66,7 @@ async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
   for (const file of await listLogFiles(path)) {
     for await (const text of linesIn(file)) {
       const record = parseRecord(text);
-      if (record?.timeline_start !== undefined) {
+      if (record?.start_revision !== undefined) {
         records.push({ revision: lastRevision }, record);
         lastRevision = 0;
       }
@@ -121,7 +121,7 @@ export async function queryChanges(
   return found;
 }
 
-function changeIn(record: TimelineRecord | undefined, key: Uint8Array): KeyChange | undefined {
+function changeIn(record: AuditRecord | undefined, key: Uint8Array): KeyChange | undefined {
   if (record?.changes === undefined) return undefined;
   const line = record as AuditLine;
   let what: KeyChange["what"] | undefined;

@@ -1,8 +1,8 @@
 /** `etclite utl keep-data`: one of the two ways out for a member whose backup has writes that it lacks. */
 import { resolve } from "node:path";
 import {
-  newEpoch,
-  newEpochId,
+  newGeneration,
+  newGenerationId,
   readHistoryState,
   writeHistoryState,
 } from "../../server/datadir/history-state.ts";
@@ -34,8 +34,8 @@ async function keep(member: string, isForced: boolean): Promise<number> {
   const state = await readHistoryState(member);
 
   // The command was interrupted, or is repeated.
-  const wasKept = state.kind === "new epoch" && state.epoch.backupRevision > 0;
-  if (wasKept) return state.epoch.backupRevision;
+  const wasKept = state.kind === "new generation" && state.generation.backupRevision > 0;
+  if (wasKept) return state.generation.backupRevision;
 
   if (state.kind !== "behind") {
     throw new Error(`${member} is not waiting for an operator: start the member, and read its log`);
@@ -51,6 +51,6 @@ async function keep(member: string, isForced: boolean): Promise<number> {
   if (!state.isSoleVoter) await recordForcedStart(member, "forcing");
 
   const { backupRevision } = state.staleness;
-  await writeHistoryState(member, newEpoch(newEpochId(), backupRevision));
+  await writeHistoryState(member, newGeneration(newGenerationId(), backupRevision));
   return backupRevision;
 }

@@ -61,12 +61,6 @@ export const utlCommands: Command = {
         fromFlag,
         ...keyFlags,
         {
-          name: "verify",
-          kind: "bool",
-          default: false,
-          usage: "Read every file, and fail if anything cannot be restored",
-        },
-        {
           name: "remove-replaced",
           kind: "bool",
           default: false,

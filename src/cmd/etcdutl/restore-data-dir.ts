@@ -11,7 +11,7 @@ import { progressReporter } from "../../replication/shared/snapshots.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
 import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";
-import { newEpoch, newEpochId, writeHistoryState } from "../../server/datadir/history-state.ts";
+import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";
 import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
 import {
@@ -61,7 +61,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
       term: firstTerm,
       rows: clusterRows(cluster),
     });
-    await writeHistoryState(dirname(dir), newEpoch(newEpochId()));
+    await writeHistoryState(dirname(dir), newGeneration(newGenerationId()));
     return { ...imported, cluster };
   });
   const { revision, compactRevision, versions } = imported!;

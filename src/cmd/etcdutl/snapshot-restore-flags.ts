@@ -114,6 +114,12 @@ const recoveryPointFlags: readonly Flag[] = [
 /** Flags of `etclite utl drill`. */
 export const drillFlags: readonly Flag[] = [
   ...recoveryPointFlags,
+  {
+    name: "all",
+    kind: "bool",
+    default: false,
+    usage: "First read every file in the target, and fail if any recovery point cannot be restored",
+  },
   text(
     "config-file",
     "A member's configuration file. Supplies the target and the key file, and the settings of an automatic restore",
@@ -127,7 +133,6 @@ export const drillFlags: readonly Flag[] = [
 /** Flags of `etclite utl restore`. */
 export const backupRestoreFlags: readonly Flag[] = [
   ...recoveryPointFlags,
-  { ...text("branch", "Former name of --timeline"), isHidden: true },
   {
     name: "keep-revisions",
     kind: "bool",

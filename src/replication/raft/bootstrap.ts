@@ -32,7 +32,6 @@ import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-me
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
-import { type BreakOptions, breakHistory } from "./break-history.ts";
 import { forceNewCluster, membersAfter } from "./force-new-cluster.ts";
 import type { Identity } from "./identity.ts";
 import {
@@ -46,11 +45,12 @@ import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
 import { replayAll } from "./replay.ts";
+import { type BumpOptions, bumpRevision } from "./revision-bump.ts";
 import { ownClaim } from "./witness/claims.ts";
 import { retireRecord } from "./witness/register.ts";
 import { startWaitMs } from "./witness/witness.ts";
 
-export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BreakOptions, "onBreak"> {
+export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BumpOptions, "onBump"> {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
   readonly stores: BackendPair;
   /** Whether a WAL exists, or is known to have existed in `walFiles`. */
@@ -110,9 +110,9 @@ export interface VoterData {
   readonly witnessDelayMs?: number | undefined;
 }
 
-export interface BackupCheck extends BreakOptions {
+export interface BackupCheck extends BumpOptions {
   /** The backup has revisions that the member would otherwise issue again. */
-  readonly mustBreak?: boolean;
+  readonly mustBump?: boolean;
   /** The initial value for `ReplicatedLog.requireIndex`. */
   readonly requiredIndex?: number;
 }
@@ -150,9 +150,9 @@ export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<Raft
     let loaded = await load(opened, options);
     const check = fresh ? undefined : await checkData(loaded, options);
 
-    const startsEpoch = check !== undefined && (forceNewCluster || check.mustBreak);
-    if (startsEpoch) {
-      await startEpoch(loaded, { ...options, ...check });
+    const bumpsRevision = check !== undefined && (forceNewCluster || check.mustBump);
+    if (bumpsRevision) {
+      await replayAndBump(loaded, { ...options, ...check });
       opened = await options.openWal(opened.contents.metadata, options.stores.current.position.appliedIndex);
       loaded = await load(opened, options);
     }
@@ -443,8 +443,8 @@ async function removePeers({ wal, contents, state }: Loaded, options: RaftBootst
   return forced;
 }
 
-/** Applies the rest of the log, breaks the history, and replaces the WAL, which it closes. */
-async function startEpoch(loaded: Loaded, options: RaftBootstrapOptions & BreakOptions): Promise<void> {
+/** Applies the rest of the log, bumps the revision, and replaces the WAL, which it closes. */
+async function replayAndBump(loaded: Loaded, options: RaftBootstrapOptions & BumpOptions): Promise<void> {
   const { clock, logger, walFiles } = options;
   const backend = options.stores.current;
   const { metadata, lastIndex } = loaded.contents;
@@ -456,7 +456,7 @@ async function startEpoch(loaded: Loaded, options: RaftBootstrapOptions & BreakO
 
   const { revision } = backend.position;
   const log = { hardState, entries: [], last: appliedPosition(backend.position) };
-  await breakHistory(backend, termOf(log), options, lastIndex);
+  await bumpRevision(backend, termOf(log), options, lastIndex);
   await replaceWal(walFiles!, replacementOf(backend, log, metadata));
   logger.warn("raised the revision, because clients may have seen writes that this data lacks", {
     "revision-before": revision,

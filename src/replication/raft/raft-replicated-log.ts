@@ -420,7 +420,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       hasLeader: node.leader !== noMember,
       leaderId: node.leader,
       last: { term: node.lastTerm, index: node.lastIndex },
-      lastBreak: cluster.lastBreak,
+      lastBump: cluster.lastBump,
       decision: settings.auto.decision,
       caller: {
         isRemoved: cluster.isRemoved(caller),

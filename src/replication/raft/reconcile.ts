@@ -24,10 +24,10 @@ import {
 } from "../../storage/wal/salvage.ts";
 import { type WalContents, WalCorruptError } from "../../storage/wal/wal.ts";
 import { sha1 } from "../initial-members.ts";
-import { type BreakOptions, breakHistory } from "./break-history.ts";
 import { membersAfter } from "./force-new-cluster.ts";
+import { type BumpOptions, bumpRevision } from "./revision-bump.ts";
 
-export interface ReconcileOptions extends Pick<BreakOptions, "onBreak"> {
+export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly stores: BackendPair;
   /** Undefined for a WAL in memory. */
   readonly walFiles?: WalFiles | undefined;
@@ -165,7 +165,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   if (lacksSnapshot && !isForced)
     throw reject(`The database has lost synced writes: ${otherWaysOut}. ${lastResort}`);
 
-  // A forced start breaks the history later, after it has applied the remaining entries.
+  // A forced start bumps the revision later, after it has applied the remaining entries.
   const hasOnlyDatabase = isSoleVoter && log.entries.length === 0;
   return plan(hasOnlyDatabase ? "break" : "recover");
 }
@@ -189,7 +189,7 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     await replaceWal(files, replacementOf(backend, log, metadata));
     logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
   } else if (action === "break") {
-    await breakHistory(backend, termOf(log), options);
+    await bumpRevision(backend, termOf(log), options);
     await replaceWal(files, replacementOf(backend, log, metadata));
     logger.warn(`continuing from the database; any writes after revision ${revision} are lost`, {
       problem,
@@ -232,7 +232,7 @@ export function replacementOf(
 ): ReplacementLog {
   const applied = appliedPosition(backend.position);
   const confState = storedConfState(backend);
-  // A break has raised the term of the database.
+  // A bump has raised the term of the database.
   const term = Math.max(termOf(log), applied.term) as Term;
   const vote = log.hardState?.term === term ? log.hardState.vote : noMember;
   const commit = Math.max(log.hardState?.commit ?? 0, applied.index) as RaftIndex;

@@ -18,7 +18,7 @@ import type { ProposedRequest, RequestKind, RequestOrigin } from "../../state/re
 import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-json.ts";
-import { parseRecord, unknownStart } from "./timelines.ts";
+import { parseRecord, unknownStart } from "./segments.ts";
 
 export interface AuditLogOptions {
   /** Writes one line, including its line feed, without blocking. */
@@ -28,7 +28,7 @@ export interface AuditLogOptions {
    * `write`.
    */
   readonly writeDenial?: (line: string) => void;
-  /** Prepares a new file for a timeline that starts at `revision`. Returns whether it needs a marker. */
+  /** Prepares a new file for a segment that starts at `revision`. Returns whether it needs a marker. */
   readonly startFile?: (revision: number) => boolean;
   /** Unix time in milliseconds. */
   readonly wallMs: () => number;
@@ -69,21 +69,21 @@ export class AuditLog {
     if (username !== undefined) this.#callers.set(call, username);
   }
 
-  /** Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See timelines.ts. */
-  timelineStarts(revision: number, bumpedTo = revision): void {
+  /** Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See segments.ts. */
+  segmentStarts(revision: number, bumpedTo = revision): void {
     const bump = bumpedTo > revision ? `"bumped_to":${bumpedTo},` : "";
     const needsMarker = this.#options.startFile?.(revision);
-    if (needsMarker) this.#write(`${bump}"timeline_start":${revision}`);
+    if (needsMarker) this.#write(`${bump}"start_revision":${revision}`);
   }
 
   /**
-   * Starts a timeline if the log is ahead of the data directory, which was then replaced by an earlier copy. Never rejects.
+   * Starts a segment if the log is ahead of the data directory, which was then replaced by an earlier copy. Never rejects.
    * @param revisionMax An upper bound of the revision that the data directory's own entries reach.
    */
-  async timelineResumes(revisionMax: number): Promise<void> {
+  async segmentResumes(revisionMax: number): Promise<void> {
     const lines = await this.linesAt([]).catch(() => []);
     const last = parseRecord(lines.at(-1) ?? "{}");
-    if ((last?.revision ?? 0) > revisionMax) this.timelineStarts(unknownStart);
+    if ((last?.revision ?? 0) > revisionMax) this.segmentStarts(unknownStart);
   }
 
   /**

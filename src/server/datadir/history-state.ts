@@ -1,5 +1,5 @@
 /**
- * How a member's data relates to its backup. The state is stored in a file, which exists only from a break in the history, or from a
+ * How a member's data relates to its backup. The state is stored in a file, which exists only from a revision bump, or from a
  * start without a comparison, until the next upload. recovery/DESIGN.md has the transitions.
  */
 import { rm } from "node:fs/promises";
@@ -10,7 +10,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import { encodeState } from "../../lib/state-file.ts";
-import type { HistoryBreak } from "../../replication/raft/break-history.ts";
+import type { RevisionBump } from "../../replication/raft/revision-bump.ts";
 import { names } from "./layout.ts";
 
 /** The backup has writes that this member lacks. */
@@ -22,16 +22,16 @@ export interface Staleness {
   readonly requiredIndex: number;
 }
 
-/** An epoch that a break has started. The backup does not know yet which histories it replaces. */
-interface PendingEpoch {
+/** A generation that a bump has started. The backup does not know yet which histories it replaces. */
+interface PendingGeneration {
   readonly id: string;
-  /** Whether the data is meant to replace whatever the backup has. Only a history of this same epoch can then prove it stale. */
+  /** Whether the data is meant to replace whatever the backup has. Only a history of this same generation can then prove it stale. */
   readonly isChosen: boolean;
   /** A revision that the backup is known to have, and which the member must rise above; otherwise 0. */
   readonly backupRevision: number;
 }
 
-/** Where the data ended when the member first ran, or broke its history, without a comparison with the backup. */
+/** Where the data ended when the member first ran, or bumped its revision, without a comparison with the backup. */
 export interface UncomparedEnd {
   readonly index: number;
   /** An upper bound. */
@@ -42,16 +42,20 @@ export interface UncomparedEnd {
 
 export type HistoryState =
   /** The backup continues this data, as far as the member knows. */
-  | { readonly kind: "in sync"; readonly since?: undefined; readonly epoch?: undefined }
-  /** An operator has chosen this data, or it was compared just before a break. */
-  | { readonly kind: "new epoch"; readonly since?: undefined; readonly epoch: PendingEpoch }
-  /** The member has run, or broken its history, without a comparison. */
-  | { readonly kind: "uncompared"; readonly since: UncomparedEnd; readonly epoch?: PendingEpoch | undefined }
+  | { readonly kind: "in sync"; readonly since?: undefined; readonly generation?: undefined }
+  /** An operator has chosen this data, or it was compared just before a bump. */
+  | { readonly kind: "new generation"; readonly since?: undefined; readonly generation: PendingGeneration }
+  /** The member has run, or bumped its revision, without a comparison. */
+  | {
+      readonly kind: "uncompared";
+      readonly since: UncomparedEnd;
+      readonly generation?: PendingGeneration | undefined;
+    }
   /** The last comparison proved the data stale. That still applies while the target does not respond. */
   | {
       readonly kind: "behind";
       readonly since: UncomparedEnd;
-      readonly epoch?: PendingEpoch | undefined;
+      readonly generation?: PendingGeneration | undefined;
       readonly staleness: Staleness;
       readonly isSoleVoter: boolean;
     }
@@ -59,21 +63,21 @@ export type HistoryState =
   | {
       readonly kind: "forked";
       readonly since?: undefined;
-      readonly epoch?: undefined;
+      readonly generation?: undefined;
       readonly backupRevision: number;
     };
 
 export const inSync: HistoryState = { kind: "in sync" };
 
-export const newEpochId = (): string => randomU64().toString(16);
+export const newGenerationId = (): string => randomU64().toString(16);
 
 /** The state of data that is to replace whatever the backup has. */
-export function newEpoch(id: string, backupRevision = 0): HistoryState {
-  return { kind: "new epoch", epoch: { id, isChosen: true, backupRevision } };
+export function newGeneration(id: string, backupRevision = 0): HistoryState {
+  return { kind: "new generation", generation: { id, isChosen: true, backupRevision } };
 }
 
-/** The state after a break that no comparison has preceded. The data up to the break is still to be compared. */
-export function afterBreak(state: HistoryState, made: HistoryBreak, epochId: string): HistoryState {
+/** The state after a bump that no comparison has preceded. The data up to the bump is still to be compared. */
+export function afterBump(state: HistoryState, made: RevisionBump, generationId: string): HistoryState {
   const { index, revision, raisedTo } = made;
   const end = state.since ?? { index, revision, idleRevision: revision };
 
@@ -82,9 +86,13 @@ export function afterBreak(state: HistoryState, made: HistoryBreak, epochId: str
   const since = hasWritten ? end : { ...end, idleRevision: raisedTo };
 
   // By this ID, a copy of chosen data recognizes the history that another copy has written.
-  const epoch = state.epoch?.isChosen ? state.epoch : { id: epochId, isChosen: false, backupRevision: 0 };
+  const generation = state.generation?.isChosen
+    ? state.generation
+    : { id: generationId, isChosen: false, backupRevision: 0 };
 
-  return state.kind === "behind" ? { ...state, since, epoch } : { kind: "uncompared", since, epoch };
+  return state.kind === "behind"
+    ? { ...state, since, generation }
+    : { kind: "uncompared", since, generation };
 }
 
 /** A missing or corrupt file means "in sync". */
@@ -104,8 +112,8 @@ export async function writeHistoryState(member: string, state: HistoryState): Pr
   await nodeDisk.syncDir(member);
 }
 
-/** Call it before a break that no comparison has preceded. */
-export async function recordBreak(member: string, made: HistoryBreak): Promise<void> {
+/** Call it before a bump that no comparison has preceded. */
+export async function recordBump(member: string, made: RevisionBump): Promise<void> {
   const state = await readHistoryState(member);
-  await writeHistoryState(member, afterBreak(state, made, newEpochId()));
+  await writeHistoryState(member, afterBump(state, made, newGenerationId()));
 }

@@ -7,7 +7,6 @@ import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { confirmRead } from "../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { breakHistory, type HistoryBreak } from "../../replication/raft/break-history.ts";
 import {
   appliedPosition,
   deriveMetadata,
@@ -15,6 +14,7 @@ import {
   replacementOf,
   termOf,
 } from "../../replication/raft/reconcile.ts";
+import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";
@@ -23,7 +23,7 @@ import { Salvage } from "../../storage/backend/sqlite/salvage.ts";
 import { replaceWal, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
 import { databaseBytes, withSpaceFor } from "./copy-space.ts";
 import { syncFiles } from "./create-backend.ts";
-import { recordBreak } from "./history-state.ts";
+import { recordBump } from "./history-state.ts";
 import type { Inventory } from "./inventory.ts";
 import { names, repairQuarantinePrefix } from "./layout.ts";
 import { type LockedDataDir, requireOwnWal } from "./open-stopped.ts";
@@ -77,7 +77,7 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
     );
     if (!options.accepts(report)) return report;
 
-    if (made !== undefined) await recordBreak(found.member, made);
+    if (made !== undefined) await recordBump(found.member, made);
     // This commits the repair. The next start completes it, and continues from the database if the WAL is still the old one.
     await rename(staging, join(found.stores, names.repaired), found.stores);
 
@@ -158,11 +158,11 @@ async function build(store: string, files: WalFiles, dir: string, quotaBytes: nu
       );
     }
 
-    let made: HistoryBreak | undefined;
-    const onBreak = async (result: HistoryBreak) => {
+    let made: RevisionBump | undefined;
+    const onBump = async (result: RevisionBump) => {
       made = result;
     };
-    if (!log.isComplete) await breakHistory(target, term, { onBreak }, log.last.index);
+    if (!log.isComplete) await bumpRevision(target, term, { onBump }, log.last.index);
 
     const report = {
       ...losses,

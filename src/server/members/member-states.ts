@@ -11,7 +11,7 @@ import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 import type { AuditLog } from "../audit/audit-log.ts";
-import { currentLines } from "../audit/timelines.ts";
+import { currentLines } from "../audit/segments.ts";
 import type { PeerQueries } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 

@@ -75,7 +75,7 @@ export class Cluster {
   /** Members whose stored rows are wrong. The next change rewrites them. */
   readonly #staleRows = new Set<MemberId>();
   #witnessId: MemberId | undefined;
-  #lastBreak: HistoryEnd | undefined;
+  #lastBump: HistoryEnd | undefined;
   #version: string | undefined;
   #downgrade: DowngradeInfo = { enabled: false, targetVersion: "" };
 
@@ -101,8 +101,8 @@ export class Cluster {
     }
     this.#loadMembers(members, confState);
     this.#witnessId = confState?.voters.find(isWitnessId);
-    const lastBreak = cluster.get(lastBreakKey);
-    this.#lastBreak = lastBreak && JSON.parse(decodeUtf8(lastBreak));
+    const lastBump = cluster.get(lastBumpKey);
+    this.#lastBump = lastBump && JSON.parse(decodeUtf8(lastBump));
     const version = cluster.get(membershipBuckets.clusterVersionKey);
     this.#version = version && decodeUtf8(version);
     const downgrade = cluster.get(membershipBuckets.downgradeKey);
@@ -116,9 +116,9 @@ export class Cluster {
     }
   }
 
-  /** Undefined if the history has never been broken. */
-  get lastBreak(): HistoryEnd | undefined {
-    return this.#lastBreak;
+  /** Undefined if no member has ever bumped the revision. */
+  get lastBump(): HistoryEnd | undefined {
+    return this.#lastBump;
   }
 
   #loadMembers(rows: Map<string, Uint8Array>, confState: ConfState | undefined): void {
@@ -333,17 +333,17 @@ export class Cluster {
   }
 }
 
-/** Where a history ended when a member broke it. Former members compare their data with it. */
+/** Where a history ended when a member bumped the revision. Former members compare their data with it. */
 export interface HistoryEnd {
   readonly index: number;
   readonly revision: number;
 }
 
 /** An etclite extension. etcd ignores the row, and keeps it in snapshots. */
-const lastBreakKey = "etcliteLastBreak";
+const lastBumpKey = "etcliteLastBump";
 
-export const lastBreakRow = (end: HistoryEnd) => ({
+export const lastBumpRow = (end: HistoryEnd) => ({
   bucket: membershipBuckets.cluster,
-  key: lastBreakKey,
+  key: lastBumpKey,
   value: encodeUtf8(JSON.stringify(end)),
 });

@@ -65,7 +65,7 @@ export async function automaticRestoreCheck(world: World, report: Report): Promi
       "the backup is current",
       async () => {
         const { histories } = await readCatalog(await openTarget(target.name));
-        return histories.some(({ windows }) => windows.some(({ to }) => to.revision >= revision));
+        return histories.some(({ chains }) => chains.some(({ to }) => to.revision >= revision));
       },
       { intervalMs: 500 },
     );

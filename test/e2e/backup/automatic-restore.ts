@@ -58,7 +58,7 @@ class Site {
   async write(value: string, member = this.first): Promise<void> {
     this.revision = await member.client.put("key", value);
     await until("the write is in the backup", async () =>
-      (await this.catalog()).histories.some(({ windows }) => windows.at(-1)?.to.revision === this.revision),
+      (await this.catalog()).histories.some(({ chains }) => chains.at(-1)?.to.revision === this.revision),
     );
   }
 
@@ -182,7 +182,7 @@ const failures: Readonly<Record<string, Row>> = {
     },
   },
   "The listing is incomplete": restricted("incomplete", /waiting to restore the backup/),
-  "The target rejects writes": restricted("read-only", /waiting to restore the backup.*branch\.json/),
+  "The target rejects writes": restricted("read-only", /waiting to restore the backup.*timeline\.json/),
   "The target has several histories": {
     async run(site) {
       const { tip } = (await site.catalog()).histories[0]!;
@@ -273,7 +273,7 @@ const failures: Readonly<Record<string, Row>> = {
       await site.target.restrict("read-only");
       site.settings = { ...site.settings, "wal-dir": join(site.dir, "wal") };
       await site.start();
-      await site.waits(/waiting to restore the backup.*branch\.json/);
+      await site.waits(/waiting to restore the backup.*timeline\.json/);
       await site.first.kill();
       assert.ok(existsSync(join(site.first.dataDir, "member.auto-restoring/store")));
       await site.target.restrict(undefined);

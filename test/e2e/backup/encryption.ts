@@ -90,17 +90,17 @@ class Site {
   /** Waits until the backup has the last write, and its latest snapshot has the given key. */
   backedUp(key: KeyFile): Promise<void> {
     return until(`the backup is current with key "${key}"`, async () => {
-      const { windows, branches } = await listBackups(this.binary, this.target);
-      const { to, snapshots } = windows.at(-1)!;
-      const { keyId } = branches.find(({ id }) => snapshots.at(-1)!.startsWith(id))!;
+      const { chains, timelines } = await listBackups(this.binary, this.target);
+      const { to, snapshots } = chains.at(-1)!;
+      const { keyId } = timelines.find(({ id }) => snapshots.at(-1)!.startsWith(id))!;
       return to.revision >= this.revision && keyId === this.ids[key];
     });
   }
 
   /** The snapshots and entries files of the timelines that are, or are not, encrypted. */
   async files(isEncrypted: boolean): Promise<string[]> {
-    const { branches } = await listBackups(this.binary, this.target);
-    return branches
+    const { timelines } = await listBackups(this.binary, this.target);
+    return timelines
       .filter(({ keyId }) => (keyId !== undefined) === isEncrypted)
       .flatMap(({ id }) => readdirSync(join(this.target, id)).map((name) => join(id, name)));
   }
@@ -121,15 +121,15 @@ class Site {
   }
 
   verify(file: KeyFile, ...flags: string[]) {
-    const args = ["--from", this.target, "--verify", "--key-file", this.pathOf(file), ...flags];
-    return exec(this.binary, ["utl", "backups", ...args]);
+    const args = ["--from", this.target, "--all", "--key-file", this.pathOf(file), ...flags];
+    return exec(this.binary, ["utl", "drill", ...args]);
   }
 
   /** Asserts that a member that lacks `key` starts no timeline as the leader, and that the alert's condition holds. */
   async assertUploadsNothing(at: number, key: KeyFile): Promise<void> {
     const { name } = this.cluster.members[at]!;
     const timelines = async () =>
-      (await listBackups(this.binary, this.target)).branches.filter(({ memberName }) => memberName === name)
+      (await listBackups(this.binary, this.target)).timelines.filter(({ memberName }) => memberName === name)
         .length;
     const before = await timelines();
     const leader = await this.lead(at);
@@ -190,11 +190,7 @@ const rows: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     await site.lead(0);
     await site.backedUp("b");
     await site.cluster.stop();
-    assert.equal(
-      (await listBackups(site.binary, site.target)).windows.length,
-      1,
-      "a gap or a second history",
-    );
+    assert.equal((await listBackups(site.binary, site.target)).chains.length, 1, "a gap or a second history");
     for (const revision of site.writes.keys())
       await site.assertRestores(revision, "ab", "--allow-plaintext", `--to-revision=${revision}`);
     const markersIn = async (isEncrypted: boolean) => {

@@ -19,7 +19,7 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
   client.close();
   await first.stop(120_000);
   const [target, keyFile] = [join(dir, "target"), join(dir, "backup.key")];
-  const checkpoint = join(first.dataDir, "member", "backup-checkpoint");
+  const position = join(first.dataDir, "member", "backup-position");
   writeFileSync(keyFile, await generateKeyFile());
 
   /** `peak` is that of the anonymous memory, in MiB. */
@@ -35,14 +35,14 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
     let peak = 0;
     const isVerified = () => {
       peak = Math.max(peak, Math.round(server.anonymousBytes() / mebibyte));
-      return existsSync(checkpoint) && readFileSync(checkpoint, "utf8").includes('"verified"');
+      return existsSync(position) && readFileSync(position, "utf8").includes('"verified"');
     };
     await eventually("the snapshot is verified", isVerified, { intervalMs: 50, timeoutMs: 600_000 });
     const delays = delayText(await (await fetch(`${server.url}/metrics`)).text());
     const cpuSeconds = server.cpuSeconds();
     console.log(`     ${name}: ${cpuSeconds} s of CPU, ${peak} MiB; event loop delay: ${delays}`);
     await server.stop();
-    for (const path of [target, checkpoint]) rmSync(path, { recursive: true });
+    for (const path of [target, position]) rmSync(path, { recursive: true });
     return { peak, cpuSeconds };
   };
   const { peak: plainPeak } = await measure("plaintext");

@@ -45,7 +45,7 @@ async function backUpOneKey(binary: string, { dir, remote, mount }: Paths, key: 
     // The file needs several writes.
     const revision = await client.put(key, randomBytes(200_000).toString("hex"));
     const isUploaded = async () =>
-      (await listBackups(binary, remote)).windows.at(-1)?.to.revision === revision;
+      (await listBackups(binary, remote)).chains.at(-1)?.to.revision === revision;
     await eventually(`revision ${revision} is in the remote`, isUploaded, { intervalMs: 500 });
   } finally {
     client.close();

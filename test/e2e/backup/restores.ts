@@ -22,12 +22,12 @@ interface Point {
 }
 
 export interface ListedBackups {
-  readonly windows: readonly {
+  readonly chains: readonly {
     readonly from: Point;
     readonly to: Point;
     readonly snapshots: readonly string[];
   }[];
-  readonly branches: readonly {
+  readonly timelines: readonly {
     readonly id: string;
     readonly parent?: object;
     readonly memberName?: string;
@@ -65,8 +65,8 @@ export class Restores {
   /** Restores to a random revision or time and verifies the result. */
   async one(): Promise<void> {
     const { binary, target, random, history } = this.#options;
-    const { windows } = await listBackups(binary, target);
-    const { from, to } = random.pick(windows);
+    const { chains } = await listBackups(binary, target);
+    const { from, to } = random.pick(chains);
     if (random.chance(0.5)) {
       const wanted = random.between(from.revision, to.revision);
       assert.equal(await this.#restore("--to-revision", String(wanted)), wanted);

@@ -141,7 +141,7 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
   // Wait for entries first: a member killed before uploading any leaves a snapshot that no other member can
   // continue from.
   const hasEntries = async () => {
-    const latest = (await listBackups(binary, target.name)).windows.at(-1);
+    const latest = (await listBackups(binary, target.name)).chains.at(-1);
     return latest !== undefined && latest.to.revision > latest.from.revision;
   };
   await eventually("there is a backup", hasEntries, { intervalMs: 500 });
@@ -168,16 +168,16 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
   const isComplete = async () => {
     backups = await listBackups(binary, target.name);
     // A snapshot may arrive before the entries that precede it.
-    const { from, to } = backups.windows.at(-1)!;
+    const { from, to } = backups.chains.at(-1)!;
     return to.revision >= latest && to.revision > from.revision;
   };
   await eventually("everything is in the backup", isComplete, { intervalMs: 500 });
-  const { stderr } = await mustExec(binary, ["utl", "backups", "--from", target.name, "--verify"]);
+  const { stderr } = await mustExec(binary, ["utl", "drill", "--from", target.name, "--all"]);
   assert.match(stderr, /^All \d+ files are intact\.$/m);
-  assert.equal(backups.windows.length, 1, "the backup has a gap");
+  assert.equal(backups.chains.length, 1, "the backup has a gap");
   const counts = Object.entries(nemesis.counts).map(([what, count]) => `${count} ${what}`);
   console.log(
-    `     ${counts.join(", ")}; ${latest} revisions in ${backups.branches.length} timelines; ` +
+    `     ${counts.join(", ")}; ${latest} revisions in ${backups.timelines.length} timelines; ` +
       `restores by time lagged by at most ${run.lagMsMax} ms`,
   );
   assert.ok(run.lagMsMax < 10_000);
@@ -199,8 +199,8 @@ async function killAllMembers(cluster: Cluster, target: FaultyTarget, random: Ra
   const endMs = Date.now();
   await Promise.all(cluster.members.map((member) => member.kill()));
   await writers.stop();
-  const { windows } = await listBackups(binary, target.name);
-  const latest = Math.max(...windows.map(({ to }) => to.revision));
+  const { chains } = await listBackups(binary, target.name);
+  const latest = Math.max(...chains.map(({ to }) => to.revision));
   const lost = writers.writes.filter(({ revision }) => revision > latest);
   return Math.max(0, ...lost.map((write) => endMs - write.endMs));
 }
@@ -216,7 +216,7 @@ async function restoreCluster(cluster: Cluster, target: FaultyTarget): Promise<v
     await mustExec(binary, ["utl", "restore", ...args, ...memberArgs]);
   }
   // Before the start: the restored cluster adds its own revisions to the backup.
-  const latest = Math.max(...(await listBackups(binary, target.name)).windows.map(({ to }) => to.revision));
+  const latest = Math.max(...(await listBackups(binary, target.name)).chains.map(({ to }) => to.revision));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
   const revisions = await Promise.all(

@@ -93,12 +93,12 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
 
   server = await ServerProcess.ready({ ...source, flags: [`--backup-to=${url}`] });
   const isBackedUp = async () =>
-    (await listBackups(binary, url)).windows.some(({ to }) => to.revision >= revision);
+    (await listBackups(binary, url)).chains.some(({ to }) => to.revision >= revision);
   await eventually("the snapshot is in the bucket", isBackedUp, { timeoutMs: 120_000, intervalMs: 500 });
   await server.stop();
   const snapshot = (await listAll(await openTarget(url))).find(({ name }) => name.endsWith(".db"))!;
   assert.ok(snapshot.bytes > 16 * 1024 * 1024, "the snapshot has at least three parts");
-  await mustExec(binary, ["utl", "backups", "--from", url, "--verify"]);
+  await mustExec(binary, ["utl", "drill", "--from", url, "--all"]);
 
   const restored = join(dir, "restored");
   const peer = `http://127.0.0.1:${source.peerPort}`;
@@ -181,7 +181,7 @@ export async function checkClientSettings(report: Report, binary: string, dir: s
           const { stdout } = await mustExec(binary, ["utl", "backups", "--from", url, "-w", "json"], {
             env,
           });
-          return JSON.parse(stdout).windows.at(-1)?.to.revision >= revision;
+          return JSON.parse(stdout).chains.at(-1)?.to.revision >= revision;
         };
         await eventually(`revision ${revision} is in the bucket`, isBackedUp, { intervalMs: 500 });
       }

@@ -35,7 +35,7 @@ describe("a real S3 server", () => {
 
   it("aborts only its own multipart uploads", async () => {
     const Prefix = `${prefix}/uploads/`;
-    const [own, foreign] = ["20260101T000000Z-00000001/branch.json", "dump.sql"];
+    const [own, foreign] = ["20260101T000000Z-00000001/timeline.json", "dump.sql"];
     for (const name of [own, foreign]) {
       await client.send(new CreateMultipartUploadCommand({ Bucket, Key: Prefix + name }));
     }

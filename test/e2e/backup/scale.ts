@@ -71,7 +71,7 @@ async function startOwnHistory({ binary, dir }: ScaleOptions, target: string): P
   // A forced start raises the index.
   const flags = ["--force-new-cluster", `--backup-to=${target}`, "--backup-delay=1s"];
   const forced = await ServerProcess.ready({ ...server, flags });
-  const hasSnapshot = async () => (await listBackups(binary, target)).windows.length > 0;
+  const hasSnapshot = async () => (await listBackups(binary, target)).chains.length > 0;
   await eventually("there is a backup", hasSnapshot, { intervalMs: 500 }).finally(() => forced.stop());
   return readdirSync(target).find(isTimelineId)!;
 }

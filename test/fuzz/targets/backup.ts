@@ -49,7 +49,7 @@ async function originalFiles(): Promise<Map<string, Uint8Array>> {
 export async function open(): Promise<Target> {
   const original = await originalFiles();
   const [name, entries] = [...original].find(([file]) => parseName(file)?.kind === "entries")!;
-  const metadataName = `${parseName(name)!.timeline}/branch.json`;
+  const metadataName = `${parseName(name)!.timeline}/timeline.json`;
   const metadata = encodeTimelineFile({
     clusterId: "1",
     memberId: "2",
@@ -66,8 +66,8 @@ export async function open(): Promise<Target> {
     dictionary: [
       '"parent":',
       '"grandparent":',
-      '"epoch":{"id":"a","replaces":[',
-      `{"branch":"${parseName(name)!.timeline}","index":3}`,
+      '"generation":{"id":"a","replaces":[',
+      `{"timeline":"${parseName(name)!.timeline}","index":3}`,
       "9999",
     ],
     slowMs: 1000,

@@ -16,7 +16,7 @@ async function write(url: string, method: "put" | "txn", key = "k"): Promise<voi
   await (await fetch(`${url}/v3/kv/${method}`, { method: "POST", body })).text();
 }
 
-it("history names the authors of the current timeline after a restore", { timeout: 120_000 }, async () => {
+it("history names the authors of the current revisions after a restore", { timeout: 120_000 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
   const log = join(dir, "audit.log");
   const snapshot = join(dir, "snapshot.db");
@@ -43,7 +43,7 @@ it("history names the authors of the current timeline after a restore", { timeou
     for (const source of [[], ["--audit-log", log]]) {
       const calls = async () =>
         (await run("history", "k", "-w", "json", ...source)).out.match(/KV\/\w+/g) ?? [];
-      // The record is written asynchronously. A record from the abandoned timeline must never appear in its
+      // The record is written asynchronously. A record that the restore has undone must never appear in its
       // place.
       let found = await calls();
       while (found.length < 2) found = await calls();

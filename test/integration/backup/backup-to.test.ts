@@ -57,7 +57,7 @@ it("a server keeps its backup up to date across restarts", { timeout: 120_000 },
   const { timelines, histories } = await readCatalog(new DirectoryTarget(targetDir));
   assert.equal(timelines.size, 3);
   assert.deepEqual(
-    histories.map(({ windows }) => windows.map(({ to }) => to.revision)),
+    histories.map(({ chains }) => chains.map(({ to }) => to.revision)),
     [[4]],
   );
 });

@@ -221,7 +221,8 @@ describe("utl backups --remove-replaced", () => {
     const [, replaced] = /^Replaced: (timeline .*, up to revision 2, [\d.]+ \w+; .*)$/m.exec(
       await backups(),
     )!;
-    const output = await backups("--remove-replaced", "--verify");
+    const output = await backups("--remove-replaced");
+    assert.match(await utl("drill", "--from", site.backupTo, "--all"), /the drill has passed/);
     assert.ok(output.startsWith(`Removed: ${replaced}\n`), output);
     assert.doesNotMatch(output, /Replaced:/);
     assert.match(await backups("--remove-replaced"), /nothing was removed/);
@@ -237,7 +238,7 @@ describe("utl backups --remove-replaced", () => {
     const old = backup.timeline({}, "snapshot 10", "entries 11-12");
     const [name, bytes] = [...target.files].at(-1)!;
     target.files.delete(name);
-    backup.timeline({ epoch: { id: "restored", replaces: [link(old, 10)] } }, "snapshot 20");
+    backup.timeline({ generation: { id: "restored", replaces: [link(old, 10)] } }, "snapshot 20");
 
     const read = target.read.bind(target);
     target.read = (file) => {
@@ -245,10 +246,10 @@ describe("utl backups --remove-replaced", () => {
       return read(file);
     };
     await assert.rejects(removeReplaced(target, assert.fail), /the histories have changed meanwhile/);
-    assert.deepEqual(await backup.windows(), ["10-12", "20-20"]);
+    assert.deepEqual(await backup.chains(), ["10-12", "20-20"]);
   });
 
-  for (const file of [/snapshot-/, /entries-/, /branch/]) {
+  for (const file of [/snapshot-/, /entries-/, /timeline/]) {
     it(`removes nothing if the successor's ${file.source} file is corrupt`, slow, async () => {
       const { site, backups } = await restoredSite();
       corrupt(site.backupTo, file);

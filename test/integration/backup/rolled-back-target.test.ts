@@ -57,7 +57,7 @@ it("restores without authentication only if the cluster had none", { timeout: 24
   await post("auth/user/add", { name: "root", password: "pw" });
   await post("auth/user/grant", { user: "root", role: "root" });
   await post("auth/enable", {});
-  await eventually("the permit is revoked", async () => !has(/authentication-off/));
+  await eventually("the auth-off marker is revoked", async () => !has(/authentication-off/));
   await server!.stop();
   for (const name of files())
     if (!early.includes(name)) rmSync(join(target, name), { recursive: true, force: true });

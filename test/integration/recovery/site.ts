@@ -57,7 +57,7 @@ export class Site {
   uploaded(revision: number): Promise<unknown> {
     return eventually(`revision ${revision} is in the backup`, async () => {
       const { histories } = await readCatalog(new DirectoryTarget(this.backupTo));
-      return histories.some((history) => revisionOf(history) === revision && history.windows.length > 0);
+      return histories.some((history) => revisionOf(history) === revision && history.chains.length > 0);
     });
   }
 

@@ -1,8 +1,8 @@
-/** Cuts the power just after auxiliary files were replaced: a snapshot, a context file, a rotated log and the backup's checkpoint. */
+/** Cuts the power just after auxiliary files were replaced: a snapshot, a context file, a rotated log and the backup's position. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { decodeCheckpoint } from "../../../src/backup/checkpoint.ts";
+import { decodePosition } from "../../../src/backup/position.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
@@ -15,7 +15,7 @@ const snapshotFile = "snapshots/saved.db";
 const contextFile = "config/ctl.yaml";
 const rotatedLog = "logs/etcd-2026-01-02T03-04-05.006.log";
 
-const checkpointFile = "member/backup-checkpoint";
+const positionFile = "member/backup-position";
 
 const rotatedText = "a line of the rotated log\n".repeat(1000);
 
@@ -85,8 +85,8 @@ function checkFiles(dir: string, snapshot: Buffer): void {
   }
 
   // Without it, the member would take an empty mount point for its backup target.
-  if (decodeCheckpoint(String(read(checkpointFile))).written === undefined) {
-    throw new WrongDataError(`the checkpoint of the backup was lost in ${dir}`);
+  if (decodePosition(String(read(positionFile))).written === undefined) {
+    throw new WrongDataError(`the position of the backup was lost in ${dir}`);
   }
 
   const log = read(rotatedLog) ?? tryGunzip(read(`${rotatedLog}.gz`));

@@ -67,7 +67,7 @@ export class SimRecoveryHost implements RecoveryHost<RecoveringMember> {
     this.#member.history = history;
   }
 
-  newEpochId(): string {
+  newGenerationId(): string {
     return `${this.#member.name} ${this.#member.incarnation}`;
   }
 

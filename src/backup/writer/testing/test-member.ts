@@ -53,7 +53,7 @@ export class TestMember {
   local: Partial<BackupDependencies["local"]> = {};
   /** The content of the recovery points file, which survives restarts. */
   pointsText = "";
-  checkpointText = "";
+  positionText = "";
   #index = 0;
   #term = 1;
   #writer: BackupWriter | undefined;
@@ -108,13 +108,13 @@ export class TestMember {
         },
         "one",
       ),
-      checkpoint: {
-        read: async () => this.checkpointText,
+      position: {
+        read: async () => this.positionText,
         replace: async (text) => {
-          this.checkpointText = text;
+          this.positionText = text;
         },
       },
-      peerCheckpoints: async () => this.peers.map(({ writer }) => writer.checkpointText),
+      peerPositions: async () => this.peers.map(({ writer }) => writer.positionText),
       member: { clusterId: "c1", memberId: this.memberId, memberName: "one", host: this.host },
       clock: this.clock,
       logger: { ...this.logger, problems: this.problems },
@@ -162,11 +162,11 @@ export class TestMember {
     await this.advance(3000);
   }
 
-  /** The first and the last index of each window. */
-  async windows(): Promise<number[][]> {
+  /** The first and the last index of each chain. */
+  async chains(): Promise<number[][]> {
     const { histories } = await readCatalog(this.target);
-    const windows = histories.flatMap((history) => history.windows);
-    return windows.map(({ from, to }) => [from.index, to.index]).sort((a, b) => a[0]! - b[0]!);
+    const chains = histories.flatMap((history) => history.chains);
+    return chains.map(({ from, to }) => [from.index, to.index]).sort((a, b) => a[0]! - b[0]!);
   }
 
   async histories(): Promise<number> {

@@ -1,4 +1,4 @@
-/** `etclite utl backups`: lists the recovery points of a backup, verifies its files, and removes replaced histories. */
+/** `etclite utl backups`: lists the recovery points of a backup, and removes replaced histories. */
 import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
 import { bytesOf } from "../../../backup/histories.ts";
 import type { RecoveryPoint } from "../../../backup/names.ts";
@@ -9,10 +9,9 @@ import type { BackupTarget } from "../../../backup/target.ts";
 import { describeWriter, linkToJson } from "../../../backup/timeline-file.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { textTable } from "../../../lib/text-table.ts";
-import type { CommandCall, CommandOutput } from "../../flags/command.ts";
+import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { describeReplaced, removeReplaced } from "./remove-replaced.ts";
-import { verifyBackup } from "./verify-backup.ts";
 
 const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
   simple: simpleText,
@@ -48,7 +47,6 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
 
     const catalog = await readCatalog(target, { mayBlock: true });
     output.out(print(catalog, target));
-    if (flags.bool("verify")) return await verify(target, catalog, output);
     for (const { infoError } of catalog.timelines.values())
       if (infoError) output.err(`Corrupt: ${infoError}\n`);
     const [listError] = listErrorsOf(catalog.timelines.values());
@@ -60,35 +58,20 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
   }
 }
 
-async function verify(target: BackupTarget, catalog: Catalog, output: CommandOutput): Promise<ExitCode> {
-  const { files, badFiles, deletedFiles, omissions, keyErrors } = await verifyBackup(
-    target,
-    catalog,
-    (line) => output.err(`${line}\n`),
-  );
-  if (badFiles > 0)
-    return failWith(output, ExitCode.error, `${badFiles} of ${files} files are corrupt or unreadable`);
-  if (keyErrors.size > 0) return failWith(output, ExitCode.error, [...keyErrors].join("\n"));
-  if (omissions > 0) return failWith(output, ExitCode.error, "files are missing");
-  const deleted = deletedFiles > 0 ? `, and ${deletedFiles} were deleted during the check` : "";
-  output.err(`All ${files} files are intact${deleted}.\n`);
-  return ExitCode.success;
-}
-
 function simpleText(catalog: Catalog, target: BackupTarget): string {
-  const histories = catalog.histories.filter(({ windows }) => windows.length > 0);
+  const histories = catalog.histories.filter(({ chains }) => chains.length > 0);
   if (histories.length === 0) return `${target.location} has no recovery points.\n`;
-  const lines = histories.flatMap(({ tip, windows }) =>
-    windows.flatMap((window, at) => {
-      const { from, to, snapshots } = window;
-      const gap = at > 0 ? [`  gap between ${timeText(windows[at - 1]!.to)} and ${timeText(from)}`] : [];
-      const files = [...snapshots, ...window.segments.map(({ first }) => first)];
+  const lines = histories.flatMap(({ tip, chains }) =>
+    chains.flatMap((chain, at) => {
+      const { from, to, snapshots } = chain;
+      const gap = at > 0 ? [`  gap between ${timeText(chains[at - 1]!.to)} and ${timeText(from)}`] : [];
+      const files = [...snapshots, ...chain.segments.map(({ first }) => first)];
       const keyIds = new Set(files.map(({ timeline }) => catalog.timelines.get(timeline)?.info?.keyId));
       const keys = [...keyIds].map((id) => (id === undefined ? "plaintext" : `key ${id}`)).join(" and ");
       const facts = [
         `revisions ${from.revision} to ${to.revision}`,
         `${snapshots.length} ${snapshots.length === 1 ? "snapshot" : "snapshots"}`,
-        humanBytes(bytesOf(window)),
+        humanBytes(bytesOf(chain)),
         ...(tip.info ? [describeWriter(tip.info)] : []),
         ...(keys === "plaintext" ? [] : [keys]),
         ...(histories.length > 1 ? [`timeline ${tip.id}`] : []),
@@ -107,11 +90,11 @@ function replacedText(catalog: Catalog): string {
 
 function tables(catalog: Catalog): string {
   const { histories, timelines } = catalog;
-  const windowRows = histories.flatMap(({ tip, windows }) =>
-    windows.map((window) => {
-      const { from, to, snapshots } = window;
+  const chainRows = histories.flatMap(({ tip, chains }) =>
+    chains.map((chain) => {
+      const { from, to, snapshots } = chain;
       const counts = [from.revision, to.revision, snapshots.length].map(String);
-      return [timeText(from), timeText(to), ...counts, humanBytes(bytesOf(window)), tip.id];
+      return [timeText(from), timeText(to), ...counts, humanBytes(bytesOf(chain)), tip.id];
     }),
   );
   const timelineRows = [...timelines.values()].map(({ id, info, parent, bytes }) => [
@@ -123,33 +106,32 @@ function tables(catalog: Catalog): string {
     info?.keyId ?? "",
   ]);
   return (
-    textTable(["from", "to", "from revision", "to revision", "snapshots", "size", "timeline"], windowRows) +
+    textTable(["from", "to", "from revision", "to revision", "snapshots", "size", "timeline"], chainRows) +
     textTable(["timeline", "member", "cluster id", "continues", "size", "key"], timelineRows) +
     replacedText(catalog)
   );
 }
 
-/** As in `branch.json`, a timeline is called a branch here: scripts depend on these keys. */
 function toJson(catalog: Catalog): object {
   const { histories, timelines } = catalog;
   const point = ({ index, revision, atMs }: RecoveryPoint) => ({ time: timeText({ atMs }), revision, index });
   return {
-    windows: histories.flatMap(({ tip, windows }) =>
-      windows.map((window) => ({
-        branch: tip.id,
-        from: point(window.from),
-        to: point(window.to),
-        snapshots: window.snapshots.map(({ name }) => name),
-        entriesFiles: window.segments.reduce((sum, { files }) => sum + files, 0),
-        bytes: bytesOf(window),
+    chains: histories.flatMap(({ tip, chains }) =>
+      chains.map((chain) => ({
+        timeline: tip.id,
+        from: point(chain.from),
+        to: point(chain.to),
+        snapshots: chain.snapshots.map(({ name }) => name),
+        entriesFiles: chain.segments.reduce((sum, { files }) => sum + files, 0),
+        bytes: bytesOf(chain),
       })),
     ),
     replaced: replacedHistories(catalog).map(({ history, successor, bytes }) => ({
-      branch: history.tip.id,
+      timeline: history.tip.id,
       replacedBy: successor.tip.id,
       bytes,
     })),
-    branches: [...timelines.values()].map(({ id, info, parent, bytes }) => {
+    timelines: [...timelines.values()].map(({ id, info, parent, bytes }) => {
       const { clusterId, memberId, memberName, host, beginMs: startMs, keyId } = info ?? {};
       return {
         id,

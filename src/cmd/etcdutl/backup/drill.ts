@@ -12,7 +12,7 @@ import {
   type RestorePlan,
   timeText,
 } from "../../../backup/plan-restore.ts";
-import { checkPermit } from "../../../backup/restore/automatic-restore.ts";
+import { checkAuthOffMarker } from "../../../backup/restore/automatic-restore.ts";
 import { snapshotSize } from "../../../backup/restore/fetch-snapshot.ts";
 import { MeteredTarget } from "../../../backup/restore/metered-target.ts";
 import { type Restored, restoreBackup } from "../../../backup/restore/restore-backup.ts";
@@ -36,6 +36,7 @@ import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { readConfigFlag } from "../restore-member.ts";
 import { goalOf } from "./restore.ts";
+import { verifyBackup } from "./verify-backup.ts";
 
 interface Drill {
   readonly config: Config | undefined;
@@ -57,9 +58,16 @@ interface Verdict {
 const spacePerSnapshotByte = 2;
 
 export async function drill({ flags, output }: CommandCall): Promise<number> {
-  const startMs = performance.now();
   try {
-    const settings = await prepare(flags);
+    const source = await sourceOf(flags);
+    if (flags.bool("all")) {
+      const files = await readCatalog(source.target, { mayBlock: true });
+      await verifyBackup(source.target, files, (line) => output.err(`${line}\n`));
+    }
+
+    // Reading every file can take hours, in which retention deletes some. The restore therefore has its own listing.
+    const startMs = performance.now();
+    const settings = { ...source, catalog: await readCatalog(source.target, { skipSizes: true }) };
     const { target, catalog, goal, timeline } = settings;
     const plan = planRestore(candidateHistories(catalog, target.location, timeline), goal);
     const parent = await chooseParent(flags.string("temp-dir"), settings, plan);
@@ -99,7 +107,7 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
 
 const cannotRestoreItself = "a member with this configuration and an empty disk would wait for an operator";
 
-async function prepare(flags: CommandCall["flags"]): Promise<Drill> {
+async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catalog">> {
   const config = await readConfigFlag(flags);
   const from = flags.string("from") || config?.backupTo;
   if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
@@ -108,9 +116,8 @@ async function prepare(flags: CommandCall["flags"]): Promise<Drill> {
   const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : (config?.backupKeyFile ?? "");
   const allowsPlaintext = flags.bool("allow-plaintext");
   const target = await openTarget(from, keyFile, allowsPlaintext);
-  const catalog = await readCatalog(target, { skipSizes: true });
   const timeline = flags.string("timeline") || undefined;
-  return { config, target, keyFile, catalog, goal, timeline, allowsPlaintext };
+  return { config, target, keyFile, goal, timeline, allowsPlaintext };
 }
 
 /** Returns the directory in which the temporary one is created. @throws Error with the reason to reject each candidate. */
@@ -186,11 +193,11 @@ async function checkAutomaticRestore(drill: Drill, restored: Restored, dataDir: 
       tokenDigest("backup", config.initialClusterToken),
     );
     const isSamePoint =
-      plan.history.tip === restored.plan.history.tip && plan.window.to.index === restored.point.index;
+      plan.history.tip === restored.plan.history.tip && plan.chain.to.index === restored.point.index;
     if (!isSamePoint)
-      return untested(`would choose revision ${plan.window.to.revision}, which was not tested`);
+      return untested(`would choose revision ${plan.chain.to.revision}, which was not tested`);
 
-    await checkPermit(target, await storeOf(dataDir), config.enableAuthorization);
+    await checkAuthOffMarker(target, await storeOf(dataDir), config.enableAuthorization);
     return { text: "would succeed", isProblem: false };
   } catch (error) {
     return { text: `would fail: ${messageOf(error)}`, isProblem: true };

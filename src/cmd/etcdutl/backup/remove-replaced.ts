@@ -56,11 +56,11 @@ async function readCompleteCatalog(target: BackupTarget): Promise<Catalog> {
 
 async function verifyLatestPoint(target: BackupTarget, history: History): Promise<void> {
   try {
-    const { snapshots, window } = planRestore([history], {});
+    const { snapshots, chain } = planRestore([history], {});
     const snapshot = snapshots[0]!;
     await verifyFile(target, snapshot);
 
-    const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
+    const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, chain.to.index);
     const verified = runAhead(
       files,
       (file) => verifyFile(target, file),

@@ -63,7 +63,7 @@ async function createBackups(dir: string): Promise<void> {
   }
   const info = { clusterId: "1", memberId: "2", memberName: "m", beginMs: 0, parent: undefined };
   const metadata = encodeTimelineFile(info);
-  await target.create(`${(await target.directories())[0]}/branch.json`, [metadata], metadata.length);
+  await target.create(`${(await target.directories())[0]}/timeline.json`, [metadata], metadata.length);
 }
 
 describe("etclite utl restore", () => {
@@ -135,7 +135,6 @@ describe("etclite utl restore", () => {
     await rejects(/starts at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
     await rejects(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
     await rejects(/has no timeline x/, "--timeline", "x");
-    await rejects(/has no timeline y/, "--branch", "y");
     await rejects(/couldn't find local name "c"/, "--name", "c");
     await rejects(/no recovery points|no snapshot/, "--from", join(root, "none"));
     writeFileSync(join(root, "one.db"), "");
@@ -173,7 +172,7 @@ describe("etclite utl restore", () => {
     renameSync(first, join(root, "lost"));
     try {
       const missing = `entries \\d+ to \\d+ are missing before .*/${basename(last)}`;
-      const verified = await utl("backups", "--from", from, "--verify");
+      const verified = await utl("drill", "--from", from, "--all");
       assert.equal(verified.status, 1);
       assert.match(verified.err, new RegExp(`^Incomplete: ${missing}\nError: files are missing\n$`));
       for (const goal of [[], ["--to-time", "2026-12-23T12:00:03Z"]]) {
@@ -195,7 +194,7 @@ describe("etclite utl restore", () => {
     renameSync(snapshot, join(root, "lost"));
     try {
       for (const target of [from, join(root, "none")]) {
-        const { status, err } = await utl("backups", "--from", target, "--verify");
+        const { status, err } = await utl("drill", "--from", target, "--all");
         assert.equal(status, 1);
         assert.match(err, /^Incomplete: .* has no snapshot/);
       }
@@ -205,12 +204,12 @@ describe("etclite utl restore", () => {
   });
 
   it("fails verification if a timeline's metadata is missing", async () => {
-    const metadata = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!, "branch.json");
+    const metadata = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!, "timeline.json");
     renameSync(metadata, join(root, "lost"));
     try {
-      const { status, err } = await utl("backups", "--from", from, "--verify");
+      const { status, err } = await utl("drill", "--from", from, "--all");
       assert.equal(status, 1);
-      assert.match(err, /^Incomplete: .*branch\.json is missing/);
+      assert.match(err, /^Incomplete: .*timeline\.json is missing/);
     } finally {
       renameSync(join(root, "lost"), metadata);
     }
@@ -232,22 +231,26 @@ describe("etclite utl restore", () => {
   });
 
   it("lists and verifies backups, and does not restore corrupt ones", async () => {
-    const listed = await utl("backups", "--from", from, "--verify");
+    const listed = await utl("backups", "--from", from);
     assert.equal(listed.status, 0, listed.err);
     const times = "2026-12-23T12:00:00.000Z to 2026-12-23T12:00:04.000Z";
     assert.ok(listed.out.startsWith(`${times}: revisions 1 to 4, 1 snapshot, `), listed.out);
-    assert.equal(listed.err, "All 3 files are intact.\n");
+
+    const drilled = await utl("drill", "--from", from, "--all");
+    assert.match(drilled.err, /^All 3 files are intact\.\n/);
+    assert.match(drilled.out, /the drill has passed\n$/);
+
     const json = JSON.parse((await utl("backups", "--from", from, "-w", "json")).out);
-    assert.deepEqual([json.windows.length, json.windows[0].to.revision, json.branches.length], [1, 4, 1]);
+    assert.deepEqual([json.chains.length, json.chains[0].to.revision, json.timelines.length], [1, 4, 1]);
     assert.match((await utl("backups", "--from", from, "-w", "table")).out, / TIMELINE /);
 
-    const timelineDir = join(from, json.branches[0].id);
-    for (const name of readdirSync(timelineDir).filter((file) => file !== "branch.json")) {
+    const timelineDir = join(from, json.timelines[0].id);
+    for (const name of readdirSync(timelineDir).filter((file) => file !== "timeline.json")) {
       const path = join(timelineDir, name);
       const bytes = readFileSync(path);
       bytes[bytes.length >> 1]! ^= 1;
       writeFileSync(path, bytes);
-      const verified = await utl("backups", "--from", from, "--verify");
+      const verified = await utl("drill", "--from", from, "--all");
       assert.equal(verified.status, 1);
       assert.match(
         verified.err,

@@ -45,7 +45,7 @@ export async function restore(call: CommandCall): Promise<number> {
     const source = {
       target,
       goal,
-      timeline: flags.string("timeline") || flags.string("branch") || undefined,
+      timeline: flags.string("timeline") || undefined,
       bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
       hasClusterSecret: clusterSecretFile !== "",
       hasTrustRecord: from === backupTo && (await hasTrustRecord(target.inner, clusterSecretFile)),

@@ -1,4 +1,4 @@
-/** `utl backups --verify`: reads every file, and checks that what was uploaded can be restored. */
+/** `utl drill --all`: reads every file, and checks that what was uploaded can be restored. */
 import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
 import { describeHole } from "../../../backup/histories.ts";
 import { formatName } from "../../../backup/names.ts";
@@ -14,7 +14,7 @@ import {
 } from "../../../backup/read-files.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 
-export interface Verification {
+interface Verification {
   /** Files that were read, including the bad ones. */
   files: number;
   /** Files that are corrupt, unreadable or archived. */
@@ -29,8 +29,25 @@ export interface Verification {
   readonly keyErrors: Set<string>;
 }
 
-/** Calls `report` with one line per problem. @throws BackupTargetError if the target is unreachable. */
+/**
+ * Calls `report` with one line per problem, or with one line if there is none.
+ * @throws Error if a recovery point cannot be restored, or BackupTargetError if the target is unreachable.
+ */
 export async function verifyBackup(
+  target: BackupTarget,
+  catalog: Catalog,
+  report: (line: string) => void,
+): Promise<void> {
+  const { files, badFiles, deletedFiles, omissions, keyErrors } = await readAllFiles(target, catalog, report);
+  if (badFiles > 0) throw new Error(`${badFiles} of ${files} files are corrupt or unreadable`);
+  if (keyErrors.size > 0) throw new Error([...keyErrors].join("\n"));
+  if (omissions > 0) throw new Error("files are missing");
+
+  const deleted = deletedFiles > 0 ? `, and ${deletedFiles} were deleted during the check` : "";
+  report(`All ${files} files are intact${deleted}.`);
+}
+
+async function readAllFiles(
   target: BackupTarget,
   catalog: Catalog,
   report: (line: string) => void,
@@ -75,14 +92,14 @@ function omissionsOf({ histories, timelines }: Catalog): Set<string> {
     if (info === undefined && infoError === undefined && snapshots.length + segments.length > 0)
       omissions.add(`${formatName({ kind: "metadata", timeline: id })} is missing`);
   }
-  for (const { tip, holes, windows, segments, endIndex } of histories) {
+  for (const { tip, holes, chains, segments, endIndex } of histories) {
     for (const hole of holes) omissions.add(describeHole(hole));
-    if (windows.length === 0 && segments.length > 0) {
+    if (chains.length === 0 && segments.length > 0) {
       omissions.add(
         `timeline ${tip.id} has no snapshot, so its entries up to ${endIndex} cannot be restored`,
       );
     }
   }
-  if (histories.every(({ windows }) => windows.length === 0)) omissions.add("the backup has no snapshot");
+  if (histories.every(({ chains }) => chains.length === 0)) omissions.add("the backup has no snapshot");
   return omissions;
 }

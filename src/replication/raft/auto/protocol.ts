@@ -79,7 +79,7 @@ export interface Joined extends StatusHeader {
    * acknowledged write.
    */
   readonly last: LogEnd;
-  readonly lastBreak?: HistoryEnd | undefined;
+  readonly lastBump?: HistoryEnd | undefined;
   /** What the responder knows about the caller's member ID. */
   readonly caller: {
     readonly isRemoved: boolean;

@@ -159,7 +159,7 @@ async function outcome(
 
 it("a member that a forced start has removed keeps its later writes", async () => {
   const caller = { isRemoved: true, isConnected: false, matchIndex: 0 as RaftIndex };
-  const forced = joined({ caller, lastBreak: { index: 4, revision: 3 } });
+  const forced = joined({ caller, lastBump: { index: 4, revision: 3 } });
   assert.match(
     await outcome({ ...own, revisionMax: 4 }, forced),
     /forced at revision 3, and this member has later writes/,

@@ -21,7 +21,7 @@ import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.
 import { formatId, type Member } from "../../../state/membership/member.ts";
 import type { WalContents } from "../../../storage/wal/wal.ts";
 import { WalCorruptError } from "../../../storage/wal/wal.ts";
-import { revisionBound } from "../break-history.ts";
+import { revisionBound } from "../revision-bump.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
 import {
   type AutoClient,
@@ -358,12 +358,12 @@ function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict 
 
 /** A member that a forced start has removed keeps its data if that may have writes which the forced cluster lacks. */
 function checkLaterWrites({ revisionMax, last }: LocalState, remover: JoinedPeer): Wait | undefined {
-  const end = remover.status.lastBreak;
+  const end = remover.status.lastBump;
   if (!end || revisionMax <= end.revision) return undefined;
 
-  // Data from after the break has a far higher index.
-  const isFromAfterBreak = last.index >= end.index + jumpRevisions;
-  if (isFromAfterBreak) return undefined;
+  // Data from after the bump has a far higher index.
+  const isFromAfterBump = last.index >= end.index + jumpRevisions;
+  if (isFromAfterBump) return undefined;
 
   const reason =
     `${remover.name} continues a cluster that was forced at revision ${end.revision}, and this member has later writes. To join ` +

@@ -7,8 +7,8 @@ import { type Log, runChecks, type Site } from "./site.ts";
 
 const jumpRevisions = 1_000_000_000;
 
-interface Window {
-  readonly branch: string;
+interface Chain {
+  readonly timeline: string;
   readonly to: { readonly revision: number };
   readonly snapshots: readonly string[];
 }
@@ -26,14 +26,14 @@ class Backup {
     this.from = `--from=${site.path(name)}`;
   }
 
-  async windows(): Promise<Window[]> {
+  async chains(): Promise<Chain[]> {
     const { status, stdout } = await this.#site.tryUtl("backups", this.from, "-w", "json");
-    return status === 0 ? JSON.parse(stdout).windows : [];
+    return status === 0 ? JSON.parse(stdout).chains : [];
   }
 
-  /** Waits until a window ends at the state's revision. */
+  /** Waits until a chain ends at the state's revision. */
   async reaches(state: State): Promise<State> {
-    const isReached = async () => (await this.windows()).some(({ to }) => to.revision === state.revision);
+    const isReached = async () => (await this.chains()).some(({ to }) => to.revision === state.revision);
     await eventually(`the backup has revision ${state.revision}`, isReached, { intervalMs: 300 });
     return state;
   }
@@ -72,10 +72,10 @@ async function acrossMembers(site: Site): Promise<void> {
   await third.stop();
 
   assert.deepEqual(
-    (await backup.windows()).map(({ snapshots }) => snapshots.length),
+    (await backup.chains()).map(({ snapshots }) => snapshots.length),
     [1],
   );
-  await site.utl("backups", backup.from, "--verify");
+  await site.utl("drill", backup.from, "--all");
   assert.deepEqual(await backup.restore("dir", ...exactly(beforeFailover)), beforeFailover);
   assert.deepEqual(await backup.restore("log", `--to-time=${time}`, "--keep-revisions"), afterFailover);
   const bumped = await backup.restore("log");
@@ -111,7 +111,7 @@ async function jump(site: Site, backup: Backup, lostTo: Backup) {
   await write(member, "after");
   const after = await backup.reaches(await stateOf(member));
   await member.stop();
-  await site.utl("backups", backup.from, "--verify");
+  await site.utl("drill", backup.from, "--all");
   return { before, lost, jumped, file, after };
 }
 
@@ -119,7 +119,7 @@ async function throughJump(site: Site): Promise<void> {
   const backup = new Backup(site);
   const { before, lost, jumped, file, after } = await jump(site, backup, new Backup(site, "elsewhere"));
   assert.deepEqual(
-    (await backup.windows()).map(({ snapshots }) => snapshots.length),
+    (await backup.chains()).map(({ snapshots }) => snapshots.length),
     [1],
   );
   assert.deepEqual(await backup.restore("log", "--keep-revisions"), after);
@@ -138,10 +138,10 @@ async function keepsLostWrites(site: Site): Promise<void> {
   const backup = new Backup(site);
   const { lost, after } = await jump(site, backup, backup);
   await site.utlFails(/2 separate histories/, "restore", backup.from, ...site.newLog().flags);
-  const windows = await backup.windows();
+  const chains = await backup.chains();
   for (const state of [lost, after]) {
-    const { branch } = windows.find(({ to }) => to.revision === state.revision)!;
-    assert.deepEqual(await backup.restore("log", `--timeline=${branch}`, "--keep-revisions"), state);
+    const { timeline } = chains.find(({ to }) => to.revision === state.revision)!;
+    assert.deepEqual(await backup.restore("log", `--timeline=${timeline}`, "--keep-revisions"), state);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Selects the audit records that describe the cluster's current history. A restore makes revisions repeat, so a log can hold
- * several records for one revision. A member writes a `timeline_start` marker when it first starts on a new data directory;
+ * several records for one revision. A member writes a `start_revision` marker when it first starts on a new data directory;
  * the markers divide its log into segments, and each segment continues an earlier one from the marker's revision.
  */
 
@@ -8,11 +8,11 @@ import { binarySearch } from "../../lib/binary-search.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 
-/** The `timeline_start` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
+/** The `start_revision` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
 export const unknownStart = 0;
 
 /**
- * The revision at which a restored store left its source timeline. That is its current revision, unless the restore bumped
+ * The revision from which a restored store continues. That is its current revision, unless the restore bumped
  * it: the bump is a row with the empty key, and the revisions that it skips were never part of this history.
  */
 export function lastWrittenRevision(backend: Pick<Backend, "history" | "position">): number {
@@ -27,13 +27,13 @@ export function lastWrittenRevision(backend: Pick<Backend, "history" | "position
 }
 
 /**
- * The fields of a parsed audit line that timeline selection uses. A line with a revision and no `changes`
+ * The fields of a parsed audit line that `currentRecords` uses. A line with a revision and no `changes`
  * only records the last revision that a segment reached.
  */
-export interface TimelineRecord {
+export interface AuditRecord {
   readonly time?: string;
   readonly revision?: number;
-  readonly timeline_start?: number;
+  readonly start_revision?: number;
   readonly bumped_to?: number;
   readonly changes?: unknown;
 }
@@ -52,9 +52,7 @@ interface Segment<Record> {
  * Returns at most one change record per revision.
  * @param logs The records of each member in the order written. Order decides within a log; time only between logs.
  */
-export function currentRecords<Record extends TimelineRecord>(
-  logs: readonly (readonly Record[])[],
-): Record[] {
+export function currentRecords<Record extends AuditRecord>(logs: readonly (readonly Record[])[]): Record[] {
   const members = logs.map(segmentsOf);
   const all = members.flat();
   const lineages = members.map((segments) => lineageOf(segments, all));
@@ -73,7 +71,7 @@ export function currentRecords<Record extends TimelineRecord>(
 }
 
 /** The records of one member's lineage, by revision, that no restore in it or in the `foreign` segments has undone. */
-function survivingRecords<Record extends TimelineRecord>(
+function survivingRecords<Record extends AuditRecord>(
   lineage: readonly Segment<Record>[],
   foreign: readonly Segment<Record>[],
 ): Map<number, Record> {
@@ -109,18 +107,18 @@ export function currentLines(logs: readonly (readonly string[])[]): string[] {
  * Returns undefined for a torn line: the last one of a file that is being written, or one truncated by a
  * power failure.
  */
-export function parseRecord(text: string): TimelineRecord | undefined {
+export function parseRecord(text: string): AuditRecord | undefined {
   try {
-    return JSON.parse(text) as TimelineRecord;
+    return JSON.parse(text) as AuditRecord;
   } catch {
     return undefined;
   }
 }
 
-function segmentsOf<Record extends TimelineRecord>(log: readonly Record[]): Segment<Record>[] {
+function segmentsOf<Record extends AuditRecord>(log: readonly Record[]): Segment<Record>[] {
   const segments: Segment<Record>[] = [{ start: 1, base: 1, startTime: "", records: [], lastRevision: 0 }];
   for (const record of log) {
-    const { timeline_start: start, time = "", revision = 0 } = record;
+    const { start_revision: start, time = "", revision = 0 } = record;
     if (start !== undefined) {
       const { bumped_to: base = start } = record;
       segments.push({ start, base, startTime: time, records: [], lastRevision: base });
@@ -135,7 +133,7 @@ function segmentsOf<Record extends TimelineRecord>(log: readonly Record[]): Segm
 
 /**
  * The last segment and its ancestors, oldest first. A segment's parent is the latest earlier one that contains its start
- * revision, which skips a short-lived timeline when an operator restores a second time from the original one.
+ * revision, which skips a short-lived segment when an operator restores a second time from the original one.
  */
 function lineageOf<Record>(
   segments: readonly Segment<Record>[],
@@ -147,10 +145,10 @@ function lineageOf<Record>(
     const startsInTime = segment.start === revision || segment.base <= revision;
     if (!startsInTime) return false;
 
-    // Another member's log may show that the timeline went further than this one's does.
-    const isSameTimeline = ({ start, startTime }: Segment<Record>) =>
+    // Another member's log may show that the segment went further than this one's does.
+    const isSameSegment = ({ start, startTime }: Segment<Record>) =>
       start === segment.start || (start === unknownStart && startTime >= segment.startTime);
-    return all.some((other) => isSameTimeline(other) && other.lastRevision >= revision);
+    return all.some((other) => isSameSegment(other) && other.lastRevision >= revision);
   };
 
   const lineage: Segment<Record>[] = [];

@@ -1,14 +1,14 @@
-/** Keeps the permit of an encrypted backup (../auth-permit.ts) in step with the cluster's authentication. */
+/** Keeps the auth-off marker of an encrypted backup (../auth-off-marker.ts) in step with the cluster's authentication. */
 import { messageOf } from "../../lib/caught.ts";
-import { grantPermit, revokePermits } from "../auth-permit.ts";
+import { createAuthOffMarker, removeAuthOffMarkers } from "../auth-off-marker.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
-/** A lifecycle rule may delete the permit, and a deposed leader may create it. */
+/** A lifecycle rule may delete the auth-off marker, and a deposed leader may create it. */
 const intervalMs = 3_600_000;
 const retryMsMin = 1000;
 
-export class PermitKeeper {
-  /** The permit is needed and could not be stored, so an automatic restore would wait. */
+export class AuthOffUpdater {
+  /** The auth-off marker is needed and could not be stored, so an automatic restore would wait. */
   isMissing = false;
   readonly #deps: BackupDependencies;
   #wasEnabled: boolean | undefined;
@@ -44,7 +44,7 @@ export class PermitKeeper {
     const { isAuthEnabled } = server;
     let delayMs = intervalMs;
     try {
-      await (isAuthEnabled ? revokePermits(target) : grantPermit(target, keyIds[0]!));
+      await (isAuthEnabled ? removeAuthOffMarkers(target) : createAuthOffMarker(target, keyIds[0]!));
       this.#failures = 0;
     } catch (error) {
       await target.has("probe");

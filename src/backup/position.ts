@@ -1,13 +1,13 @@
 /**
- * A member's local record of the last upload that it knows of, in `member/backup-checkpoint`: its own or a peer's. It identifies the
+ * A member's local record of the last upload that it knows of, in `member/backup-position`: its own or a peer's. It identifies the
  * member's history when the WAL does not reach back to the end of the backup. Without it the member starts a separate history.
  */
 
 import { decodeState, encodeState } from "../lib/state-file.ts";
 import {
-  type Epoch,
-  epochFromJson,
-  epochToJson,
+  type Generation,
+  generationFromJson,
+  generationToJson,
   linkFromJson,
   linkToJson,
   type TimelineLink,
@@ -29,7 +29,7 @@ export interface TargetIdentity {
   readonly id: string;
 }
 
-export interface Checkpoint {
+export interface BackupPosition {
   readonly target?: TargetIdentity | undefined;
   /** The latest known timeline, and the highest index that its writer may have uploaded to it by then. */
   readonly written?: TimelineLink | undefined;
@@ -37,23 +37,23 @@ export interface Checkpoint {
   readonly parent?: TimelineLink | undefined;
   /** A peer writes that timeline, so it may have grown since. */
   readonly isFromPeer?: boolean | undefined;
-  readonly epoch?: Epoch | undefined;
+  readonly generation?: Generation | undefined;
   readonly verified?: VerifiedFiles | undefined;
   /** Only in the text for peers: whether this member encrypts. */
   readonly hasKey?: boolean | undefined;
 }
 
-export const encodeCheckpoint = ({ written, parent, epoch, ...rest }: Checkpoint): string =>
+export const encodePosition = ({ written, parent, generation, ...rest }: BackupPosition): string =>
   encodeState({
     written: linkToJson(written),
     parent: linkToJson(parent),
-    epoch: epochToJson(epoch),
+    generation: generationToJson(generation),
     ...rest,
   });
 
-/** Returns an empty checkpoint if `text` is invalid. */
-export function decodeCheckpoint(text: string): Checkpoint {
-  const fields = decodeState<Record<string, unknown> & Pick<Checkpoint, "verified" | "target">>(text);
+/** Returns an empty position if `text` is invalid. */
+export function decodePosition(text: string): BackupPosition {
+  const fields = decodeState<Record<string, unknown> & Pick<BackupPosition, "verified" | "target">>(text);
   if (fields === undefined) return {};
   const { written, parent, isFromPeer, verified, hasKey, target } = fields;
   return {
@@ -61,7 +61,7 @@ export function decodeCheckpoint(text: string): Checkpoint {
     written: linkFromJson(written),
     parent: linkFromJson(parent),
     isFromPeer: isFromPeer === true,
-    epoch: epochFromJson(fields),
+    generation: generationFromJson(fields),
     verified: typeof verified?.last === "string" ? verified : undefined,
     hasKey: hasKey === true || undefined,
   };

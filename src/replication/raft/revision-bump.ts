@@ -1,13 +1,13 @@
 /**
- * The one operation by which a member continues from data that may lack acknowledged writes: after a forced start, a lost WAL
- * tail or a repair, and when an operator prefers the data to a later backup.
+ * A revision bump, as in `etcdutl snapshot restore --bump-revision`, is the one operation by which a member continues from data that may
+ * lack acknowledged writes: after a forced start, a lost WAL tail or a repair, and when an operator prefers the data to a later backup.
  */
 
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { jumpRevisions, termAfterJump } from "../../lib/ids.ts";
-import { lastBreakRow } from "../../state/membership/cluster.ts";
+import { lastBumpRow } from "../../state/membership/cluster.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -15,18 +15,18 @@ import type { Backend } from "../../storage/backend/backend.ts";
 const { put, deleteRange, txn, leaseRevoke } = requestKinds;
 const writeFields = [put, deleteRange, txn, leaseRevoke].map(({ field }) => field);
 
-export interface HistoryBreak {
+export interface RevisionBump {
   /** The end of the old history. */
   readonly index: number;
   readonly revision: number;
   readonly raisedTo: number;
 }
 
-export interface BreakOptions {
+export interface BumpOptions {
   /** The highest revision that is known to have been issued elsewhere. */
   readonly issuedRevision?: number | undefined;
-  /** Records the break durably for the backup, before it happens. */
-  readonly onBreak?: ((made: HistoryBreak) => Promise<void>) | undefined;
+  /** Records the bump durably for the backup, before it happens. */
+  readonly onBump?: ((made: RevisionBump) => Promise<void>) | undefined;
 }
 
 /** Returns an upper bound of the revision after `entries`, without applying them. */
@@ -48,17 +48,17 @@ export const isFarAbove = (revision: number, issuedRevision: number): boolean =>
  * the old history ended. Learners and the backup then start again from a snapshot.
  * @param endIndex The last entry of the old history that the database contains.
  */
-export async function breakHistory(
+export async function bumpRevision(
   backend: Backend,
   term: Term,
-  { issuedRevision = 0, onBreak }: BreakOptions,
+  { issuedRevision = 0, onBump }: BumpOptions,
   endIndex: number = backend.position.appliedIndex,
 ): Promise<void> {
   const { position } = backend;
   const isOneJump = isFarAbove(position.revision + jumpRevisions, issuedRevision);
   const revision = ((isOneJump ? position.revision : issuedRevision) + jumpRevisions) as Revision;
   const end = { index: endIndex, revision: position.revision };
-  await onBreak?.({ ...end, raisedTo: revision });
+  await onBump?.({ ...end, raisedTo: revision });
   await backend.write({
     appliedIndex: (position.appliedIndex + jumpRevisions) as RaftIndex,
     appliedTerm: termAfterJump(term, jumpRevisions, revision),
@@ -66,7 +66,7 @@ export async function breakHistory(
     // A watcher that has seen a lost revision is recognized only within one jump.
     compactRevision: isOneJump ? position.compactRevision : revision,
     versions: [bumpedTo(revision)],
-    meta: [lastBreakRow(end)],
+    meta: [lastBumpRow(end)],
     // As an import, the marker may follow one from an earlier jump or a restore.
     isImport: true,
   });

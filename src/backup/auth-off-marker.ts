@@ -1,12 +1,12 @@
 /**
- * An encrypted backup holds a permit while its cluster has authentication disabled. An automatic restore starts no server without
+ * An encrypted backup holds an auth-off marker while its cluster has authentication disabled. An automatic restore starts no server without
  * authentication unless it finds one, so deleting the files after `auth enable` does not open the data. See DESIGN.md.
  */
 import { tryRead } from "./read-files.ts";
 import { type BackupTarget, createText, namesWith } from "./target.ts";
 
 const prefix = "authentication-off-";
-/** No other encrypted file starts with this text, so none can be renamed to a permit. */
+/** No other encrypted file starts with this text, so none can be renamed to an auth-off marker. */
 const text = "This backup may be restored without authentication.\n";
 
 async function isValid(target: BackupTarget, name: string): Promise<boolean> {
@@ -22,13 +22,13 @@ async function isValid(target: BackupTarget, name: string): Promise<boolean> {
 }
 
 /** `target` must decrypt, and reject plaintext. */
-export async function hasPermit(target: BackupTarget): Promise<boolean> {
+export async function hasAuthOffMarker(target: BackupTarget): Promise<boolean> {
   for (const name of await namesWith(target, prefix)) if (await isValid(target, name)) return true;
   return false;
 }
 
-/** Creates the permit for the current key, or replaces a corrupt one. */
-export async function grantPermit(target: BackupTarget, keyId: string): Promise<void> {
+/** Creates the auth-off marker for the current key, or replaces a corrupt one. */
+export async function createAuthOffMarker(target: BackupTarget, keyId: string): Promise<void> {
   const name = prefix + keyId;
   if (await target.has(name)) {
     if (await isValid(target, name)) return;
@@ -37,8 +37,8 @@ export async function grantPermit(target: BackupTarget, keyId: string): Promise<
   await createText(target, name, text);
 }
 
-/** Removes the permits of all keys. */
-export async function revokePermits(target: BackupTarget): Promise<void> {
+/** Removes the auth-off markers of all keys. */
+export async function removeAuthOffMarkers(target: BackupTarget): Promise<void> {
   let failure: unknown;
   for (const name of await namesWith(target, prefix)) {
     await target.remove(name).catch((error: unknown) => {

@@ -3,18 +3,18 @@ import { describe, it } from "node:test";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
-import { currentRecords, lastWrittenRevision, type TimelineRecord, unknownStart } from "./timelines.ts";
+import { type AuditRecord, currentRecords, lastWrittenRevision, unknownStart } from "./segments.ts";
 
 /** Each step is `MEMBER restore REVISION [BUMPED]`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
 function authors(...steps: string[]): string {
-  const logs = new Map<string, TimelineRecord[]>();
+  const logs = new Map<string, AuditRecord[]>();
   for (const [at, step] of steps.entries()) {
     const [member = "", word, number, bumped] = step.split(" ");
     const time = new Date(at * 1000).toISOString();
     const revision = word === "join" ? unknownStart : Number(number);
     const isMarker = word === "join" || word === "restore";
     const record = isMarker
-      ? { time, timeline_start: revision, ...(bumped && { bumped_to: Number(bumped) }) }
+      ? { time, start_revision: revision, ...(bumped && { bumped_to: Number(bumped) }) }
       : { time, revision, changes: word };
     logs.set(member, [...(logs.get(member) ?? []), record]);
   }
@@ -61,7 +61,7 @@ describe("currentRecords", () => {
     assert.equal(authors("a one 2", "b two 3", "b join", "b three 4"), "2:one 3:two 4:three");
   });
 
-  it("follows a second restore back to the original timeline", () => {
+  it("follows a second restore back to the original segment", () => {
     const original = ["a old 2", "a old 3", "a old 4", "a old 5"];
     assert.equal(
       authors(...original, "a restore 2", "a mistake 3", "a restore 4", "a new 5"),
@@ -76,7 +76,7 @@ describe("currentRecords", () => {
     );
   });
 
-  it("follows a second restore from the restored timeline, which another member extended", () => {
+  it("follows a second restore from the restored segment, which another member extended", () => {
     const first = ["a old 3", "a old 4", "a restore 2", "b restore 2", "a new 3", "b new 4"];
     assert.equal(authors(...first, "a restore 4", "b restore 4"), "3:new 4:new");
   });
