@@ -100,7 +100,7 @@ function trustRecordsOf(
 
 async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointList> {
   const { histories, timelines } = await readCatalog(target);
-  const windows = histories.flatMap(({ tip, chains }) =>
+  const chains = histories.flatMap(({ tip, chains }) =>
     chains.map((chain) => ({
       timeline: tip.id,
       fromMs: BigInt(Math.floor(chain.from.atMs)),
@@ -112,7 +112,7 @@ async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointLi
     })),
   );
   const corrupt = [...timelines.values()].flatMap(({ infoError }) => infoError ?? []);
-  return { target: target.location, windows, problems: [...listErrorsOf(timelines.values()), ...corrupt] };
+  return { target: target.location, chains, problems: [...listErrorsOf(timelines.values()), ...corrupt] };
 }
 
 /** Returns true if the backup target is inside the data directory, and would therefore be lost with it. */

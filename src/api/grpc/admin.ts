@@ -119,7 +119,7 @@ function backupStateHandler(server: RpcServer, { backups }: ServiceDependencies)
   });
 }
 
-/** Admin.ListRecoveryPoints: lists the restorable windows in this member's backup target. */
+/** Admin.ListRecoveryPoints: lists the restorable chains in this member's backup target. */
 const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Admin/ListRecoveryPoints",
   access: "root",

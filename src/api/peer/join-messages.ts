@@ -41,8 +41,8 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     matchIndex: BigInt(caller.matchIndex),
     lastTerm: BigInt(last.term),
     lastIndex: BigInt(last.index),
-    breakIndex: BigInt(status.lastBump?.index ?? 0),
-    breakRevision: BigInt(status.lastBump?.revision ?? 0),
+    bumpIndex: BigInt(status.lastBump?.index ?? 0),
+    bumpRevision: BigInt(status.lastBump?.revision ?? 0),
   };
   return toBinary("BootstrapStatus", { decision, tokenDigest, joined });
 }
@@ -70,8 +70,8 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
       hasLeader,
       leaderId: joined.leaderId as MemberId,
       last: { term: Number(joined.lastTerm) as Term, index: Number(joined.lastIndex) as RaftIndex },
-      ...(joined.breakIndex > 0n && {
-        lastBump: { index: Number(joined.breakIndex), revision: Number(joined.breakRevision) },
+      ...(joined.bumpIndex > 0n && {
+        lastBump: { index: Number(joined.bumpIndex), revision: Number(joined.bumpRevision) },
       }),
       caller: { isRemoved, isConnected, matchIndex: Number(joined.matchIndex) as RaftIndex },
     };

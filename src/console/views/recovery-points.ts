@@ -1,6 +1,6 @@
 /** Lists the recovery points in the backup target of the member that serves the page. */
 
-import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../codec/gen/plain.ts";
+import type { BackupChain, ListRecoveryPointsResponse } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
 import { cluster } from "../cluster.ts";
@@ -23,7 +23,7 @@ export function showRecoveryPoints(results: HTMLElement): Promise<void> {
   });
 }
 
-function contentOf({ target, windows, problems }: ListRecoveryPointsResponse): HTMLElement[] {
+function contentOf({ target, chains, problems }: ListRecoveryPointsResponse): HTMLElement[] {
   if (target === "") {
     const text = `${cluster.ownName} has no backup target. Start the members with --backup-to to enable point-in-time recovery.`;
     return [h("p", {}, text)];
@@ -31,10 +31,10 @@ function contentOf({ target, windows, problems }: ListRecoveryPointsResponse): H
   const warnings = problems.map((text) =>
     h("p", { class: "problem" }, `The list may be incomplete: ${text}`),
   );
-  const latestFirst = windows.toSorted((a, b) => Number(b.to_ms) - Number(a.to_ms));
+  const latestFirst = chains.toSorted((a, b) => Number(b.to_ms) - Number(a.to_ms));
   const [latest] = latestFirst;
   if (latest === undefined) return [h("p", {}, `${target} has no recovery points yet.`), ...warnings];
-  const hasHistories = windows.some(({ timeline }) => timeline !== latest.timeline);
+  const hasHistories = chains.some(({ timeline }) => timeline !== latest.timeline);
   const command = [
     `etclite utl restore --from '${target.replaceAll("'", "'\\''")}'`,
     ...(hasHistories ? [`--timeline ${latest.timeline}`] : []),
@@ -46,15 +46,15 @@ function contentOf({ target, windows, problems }: ListRecoveryPointsResponse): H
     h(
       "ul",
       { class: "plain" },
-      latestFirst.map((window) => h("li", {}, windowFacts(window, hasHistories))),
+      latestFirst.map((chain) => h("li", {}, chainFacts(chain, hasHistories))),
     ),
     h("p", {}, "To restore the latest one into a new data directory:"),
     commandBlock(command.join(" \\\n  ")),
   ];
 }
 
-function windowFacts(window: RecoveryWindow, showsTimeline: boolean): HTMLElement {
-  const { from_ms, to_ms, from_revision, to_revision, snapshots, size_bytes, timeline } = window;
+function chainFacts(chain: BackupChain, showsTimeline: boolean): HTMLElement {
+  const { from_ms, to_ms, from_revision, to_revision, snapshots, size_bytes, timeline } = chain;
   return factList([
     { name: "From", text: clockTime(Number(from_ms)), more: `revision ${from_revision}` },
     { name: "To", text: clockTime(Number(to_ms)), more: `revision ${to_revision}` },

@@ -328,7 +328,11 @@ describe("a restore from a backup", () => {
     const { state, problem } = await restore(target);
     assert.deepEqual([state.keys, problem], [expected.state.keys, undefined]);
     seen.clear();
-    assert.equal((await verifyBackup(target, await readCatalog(target), () => {})).badFiles, 0);
+    // This backup has no metadata. A corrupt file would be reported before that.
+    await assert.rejects(
+      verifyBackup(target, await readCatalog(target), () => {}),
+      /^Error: files are missing$/,
+    );
   });
 
   it("fails instead of restoring another point if the only snapshot after a gap is corrupt", async () => {
