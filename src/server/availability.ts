@@ -43,7 +43,7 @@ export interface AvailabilityOptions {
   >;
   /** Returns the condition in which an etcd member would have exited, if this member is in one. */
   readonly fault: () => "disk-full" | "stuck" | undefined;
-  readonly queryPeers: () => PeerEvidence;
+  readonly queryPeers: (onServing: () => void) => PeerEvidence;
   readonly settings: Timing;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly logger: Logger;
@@ -134,9 +134,10 @@ export class Availability {
 
   /** Queries the peers while there is a reason to leave, and returns that reason if they serve. */
   #checkAbsence(nowMs: number): AbsenceReason | undefined {
-    const { log, queryPeers } = this.#options;
+    const { log, clock, queryPeers } = this.#options;
     const reason = this.#reasonToLeave(nowMs);
-    this.#peers = reason === undefined ? undefined : (this.#peers ?? queryPeers());
+    if (reason === undefined) this.#peers = undefined;
+    else this.#peers ??= queryPeers(() => this.tick(clock.monotonicMs()));
     this.#peers?.poll();
 
     const mustTransferFirst = log.isLeader && this.absence === undefined;

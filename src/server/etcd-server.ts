@@ -206,7 +206,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       ...this.#options,
       log,
       fault,
-      queryPeers: () => new ServingPeers({ settings, clock, peers: otherVoters, report }),
+      queryPeers: (onServing) => new ServingPeers({ settings, clock, peers: otherVoters, report, onServing }),
     });
     availability.watch(() => this.#updateServesAll());
     return availability;

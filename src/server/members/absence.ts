@@ -50,6 +50,8 @@ export interface ServingPeersOptions {
   /** The other voters. */
   readonly peers: () => readonly Member[];
   readonly report: (peer: Member) => Promise<MemberReport>;
+  /** Called when the verdict has become `serving`. Each call that arrives before the ports close may fail, so they should close at once. */
+  readonly onServing?: () => void;
 }
 
 /** Finds out whether any peer serves clients. It sends nothing unless it is polled, and one instance covers one fault. */
@@ -122,7 +124,11 @@ export class ServingPeers {
 
     this.#latest = peer;
     this.#servedMs = this.#respondedMs;
-    if (this.#servedMs - this.#lackedMs >= lastingMs(settings)) this.#verdict = "serving";
+    const hasServedLongEnough = this.#servedMs - this.#lackedMs >= lastingMs(settings);
+    if (!hasServedLongEnough || this.#verdict === "serving") return;
+
+    this.#verdict = "serving";
+    this.#options.onServing?.();
   }
 }
 

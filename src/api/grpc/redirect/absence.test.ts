@@ -46,6 +46,13 @@ describe("the client ports", () => {
     assert.deepEqual(changes, ["catching-up", "open"]);
   });
 
+  it("close as soon as a peer has responded, without waiting for a tick", async () => {
+    const { member, clock, changes } = await running();
+    member.setFault("disk-full");
+    await clock.advance(1);
+    assert.deepEqual(changes, ["disk-full"]);
+  });
+
   it("stay closed after a fault until the member has caught up", async () => {
     const { member, clock, changes } = await running();
     member.setFault("disk-full");

@@ -31,7 +31,7 @@ export class FakeMember implements GuardedServer {
   readonly availability = new Availability({
     ...this,
     fault: () => this.fault(),
-    queryPeers: () => this.#queryPeers(),
+    queryPeers: (onServing) => this.#queryPeers(onServing),
   });
   isLearner = false;
 
@@ -62,7 +62,7 @@ export class FakeMember implements GuardedServer {
     this.availability.update();
   }
 
-  #queryPeers(): ServingPeers {
+  #queryPeers(onServing: () => void): ServingPeers {
     const peer = {
       id: 2n as MemberId,
       name: "m2",
@@ -75,7 +75,7 @@ export class FakeMember implements GuardedServer {
       if (this.isPeerServing === undefined) throw new Error("connection refused");
       return { status: { header: { memberId: peer.id } }, problem: "", isServing: this.isPeerServing };
     };
-    return new ServingPeers({ ...this, peers: () => [peer], report });
+    return new ServingPeers({ ...this, peers: () => [peer], report, onServing });
   }
 
   #tick(): void {
