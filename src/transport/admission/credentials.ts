@@ -27,6 +27,11 @@ export interface RemoteEnd {
   readonly socket?: { readonly destroyed: boolean } | undefined;
 }
 
+/** Whether the caller is clientv3 or etclite's client. Both retry calls and resume streams after the error `noConnection`. */
+export function followsRedirects({ metadata }: Pick<Credentials, "metadata">): boolean {
+  return metadata.isGrpc === true && metadata.get("client-api-version") !== undefined;
+}
+
 /** The size of all names and values, in bytes. */
 export function metadataBytes(metadata: Metadata): number {
   let bytes = 0;

@@ -2,6 +2,7 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { type Denial, overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
+import { followsRedirects } from "../admission/credentials.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";
 import { largeResponseBytes } from "../admission/send-budget.ts";
 import type {
@@ -546,15 +547,29 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     if (this.isOver) return;
     this.#finishWith(error.code);
     this.connection.keepalive.hasSent = true;
-    const areHeadersSent = this.#areHeadersSent;
-    const plan = this.#plan;
-    this.finish(() =>
-      areHeadersSent
-        ? trailersFor(error.code, error.message)
-        : trailersOnly(200, plan.contentType, error.code, error.message),
-    );
+    if (this.#isRefusal(error)) this.reset(ErrorCode.refusedStream);
+    else this.#sendStatus(error);
+
     // `fail` may be called by code other than the handler, so notify the handler.
     this.#cancel();
+  }
+
+  /**
+   * Whether `error` redirects a request whose client does not know etcd's text for that. REFUSED_STREAM says the same in HTTP/2's
+   * terms, and grpc-java, grpc-go and grpc-js then repeat the call once, on their next connection.
+   * @see RFC 9113, 8.7; gRFC A6, "Transparent Retries".
+   */
+  #isRefusal(error: EtcdError): boolean {
+    const isUnanswered = this.#plan.route.handler.kind === "single" && !this.#areHeadersSent;
+    return error.reason === "noConnection" && isUnanswered && !followsRedirects(this);
+  }
+
+  #sendStatus({ code, message }: EtcdError): void {
+    const areHeadersSent = this.#areHeadersSent;
+    const { contentType } = this.#plan;
+    this.finish(() =>
+      areHeadersSent ? trailersFor(code, message) : trailersOnly(200, contentType, code, message),
+    );
   }
 
   /** The handler has finished with the request. */

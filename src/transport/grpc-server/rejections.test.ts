@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ErrorCode } from "../http2/protocol.ts";
 import { grpcFields, grpcMessage, type RawClient, requestFields, uint32 } from "../testing/raw-client.ts";
 import { assertServes, unaryPath, withClient } from "../testing/with-client.ts";
 
 const streamPath = "/test.Echo/Stream";
+const failPath = "/test.Echo/Fail";
 
 /** Sends `body` on stream 1 and returns the HTTP status, gRPC status and message. */
 async function outcome(
@@ -88,6 +90,21 @@ describe("a call is rejected", () => {
       assert.equal(trailers["grpc-status"], "8");
       assert.equal(trailers["grpc-message"], "grpc: received message larger than max (65537 vs. 65536)");
       await assertServes(client, 3);
+    }),
+  );
+
+  it(
+    "with a redirect, which is a status for clientv3 and REFUSED_STREAM for other clients",
+    withClient({}, async (client) => {
+      const request = grpcMessage(Buffer.from("redirect"));
+      const asClientv3 = await outcome(client, failPath, request, [["client-api-version", "3.7"]]);
+      assert.equal(asClientv3, "200 14 there is no connection available");
+
+      client.call(3, failPath);
+      client.data(3, request, true);
+      const { status, resetCode } = await client.response(3);
+      assert.deepEqual([status, resetCode], [undefined, ErrorCode.refusedStream]);
+      await assertServes(client, 5);
     }),
   );
 

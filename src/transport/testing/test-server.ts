@@ -1,4 +1,5 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { GrpcCall, GrpcHandler, GrpcLimits, Peer } from "../grpc.ts";
 import type { FetchHandler } from "../http.ts";
 import type { Http2ConnectionError } from "../http2/protocol.ts";
@@ -102,6 +103,7 @@ const fail: GrpcHandler = {
   onRequest(call: GrpcCall, message) {
     const text = Buffer.from(message).toString();
     if (text === "throw") throw new Error("a bug");
+    if (text === "redirect") throw errors.noConnection();
     if (text === "throw-etcd") throw new EtcdError(GrpcCode.notFound, "etcdserver: thrown");
     call.fail(new EtcdError(GrpcCode.outOfRange, text));
   },

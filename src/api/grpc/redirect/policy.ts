@@ -14,7 +14,7 @@ import {
 import type { TokenProvider } from "../../../server/auth/token-provider.ts";
 import { type Availability, redirectError } from "../../../server/availability.ts";
 import type { Authenticator } from "../../../transport/admission/account.ts";
-import type { Credentials } from "../../../transport/admission/credentials.ts";
+import { type Credentials, followsRedirects } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { tokenOf } from "../caller.ts";
 import { isClusterMethod, isLocalRequest, requiresLeader } from "./needs.ts";
@@ -47,10 +47,6 @@ const deadlineFraction = 0.25;
 
 const watchPath = "/etcdserverpb.Watch/Watch";
 const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
-
-/** Only clientv3 and etclite's client send this header. Both retry calls and resume streams after `noConnection`. */
-const followsRedirects = ({ metadata }: Credentials): boolean =>
-  metadata.isGrpc === true && metadata.get("client-api-version") !== undefined;
 
 /** npm's etcd3, which uses grpc-js, reopens its streams after any error. */
 const resumesStreams = (call: GrpcCall): boolean =>
