@@ -9,8 +9,8 @@
 import type { EtcdError } from "../codec/errors/etcd-error.ts";
 import type { Histogram } from "../lib/metrics.ts";
 import type { Account } from "./admission/account.ts";
+import type { ConnectionSendBudget } from "./admission/connection-send-budget.ts";
 import type { Metadata, RemoteEnd } from "./admission/credentials.ts";
-import type { ConnectionSendBudget } from "./admission/send-budget.ts";
 
 export type { Metadata };
 

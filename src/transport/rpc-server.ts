@@ -3,7 +3,7 @@ import type { TlsOptions } from "node:tls";
 import { errors } from "../codec/errors/table.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
-import { type Authenticator, overheadBytes } from "./admission/account.ts";
+import { type AccountOwner, type Authenticator, overheadBytes } from "./admission/account.ts";
 import { Admission, type AdmissionLimits, type AdmittingServer } from "./admission/admission.ts";
 import { streamWindowBytesMax } from "./admission/request-budget.ts";
 import type { ServerSendBudget } from "./admission/send-budget.ts";
@@ -312,8 +312,8 @@ export class RpcServer implements AdmittingServer {
       onHttp2: (socket, peer, first) => this.#onHttp2(socket, peer, first),
       onHttp1: (socket, peer, first) => {
         this.#connectionsAccepted++;
-        const ownPeer = this.#peerOf(peer, () => this.#http1.drain(socket));
-        this.#http1.accept(socket, ownPeer, first);
+        const startDrain = () => this.#http1.drain(socket);
+        this.#http1.accept(socket, (owner) => this.#openPeer(peer, owner, startDrain), first);
       },
       onTlsError: (cause, remoteAddress) => this.#observer.onTlsError?.(cause, remoteAddress),
       onProtocolMismatch: (reason, remoteAddress) =>
@@ -322,8 +322,8 @@ export class RpcServer implements AdmittingServer {
   }
 
   /** Adds what belongs to one connection. */
-  #peerOf(peer: Peer, startDrain: () => void) {
-    const account = this.admission.open(this.#authenticator !== undefined, this.#authenticator);
+  #openPeer(peer: Peer, owner: AccountOwner, startDrain: () => void) {
+    const account = this.admission.open(owner, this.#authenticator !== undefined, this.#authenticator);
     if (peer.secure) account.keep(overheadBytes.tls);
 
     const { timers } = this.#environment;
@@ -343,8 +343,8 @@ export class RpcServer implements AdmittingServer {
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {
     this.#connectionsAccepted++;
     const environment = peer.secure ? this.#secureEnvironment : this.#environment;
-    const ownPeer = this.#peerOf(peer, () => connection.drain());
-    const connection: Http2Connection = new Http2Connection(environment, socket, ownPeer);
+    const openPeer = (owner: AccountOwner) => this.#openPeer(peer, owner, () => connection.drain());
+    const connection: Http2Connection = new Http2Connection(environment, socket, openPeer);
     connection.encoding = new ResponseBlocks();
     this.#connections.add(connection);
     connection.start(first);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { Admission } from "../../transport/admission/admission.ts";
 import { MessageCharge } from "../../transport/admission/request-budget.ts";
+import { noConnection } from "../../transport/testing/no-connection.ts";
 import { grpcMessage } from "../../transport/testing/raw-client.ts";
 import { callHandler } from "../../transport/testing/standard-fetch.ts";
 import { waitFor } from "../../transport/testing/wait-for.ts";
@@ -23,7 +24,7 @@ const protocols = [
 /** A budget of 1 MiB whose reservations are all taken by a write that waits to be proposed. */
 function fullBudget() {
   const admission = new Admission({ requestBytes: 2 ** 20 });
-  const account = admission.open(false);
+  const account = admission.open(noConnection, false);
   account.waitingRequests = 1;
   return { admission, budget: admission.requests, other: MessageCharge.forHandler(account, 2 ** 19, false)! };
 }
@@ -38,7 +39,7 @@ describe("a large request body", () => {
   for (const [name, path, type, bytes] of protocols) {
     it(`is not read until it has a reservation: ${name}`, async () => {
       const { admission, budget, other } = fullBudget();
-      const account = admission.open(false);
+      const account = admission.open(noConnection, false);
       let sentBytes = 0;
       const body = new ReadableStream<Uint8Array>({
         pull(controller) {
@@ -70,7 +71,7 @@ describe("a large request body", () => {
       const body = new ReadableStream<Uint8Array>({ start: (controller) => void bodies.push(controller) });
       bodies[count]!.enqueue(json.subarray(0, 100_000));
       const init = { method: "POST", body, duplex: "half" };
-      const peer = { address: "", secure: false, account: admission.open(false) };
+      const peer = { address: "", secure: false, account: admission.open(noConnection, false) };
       const response = callHandler(
         handler,
         new Request("http://localhost/v3/kv/put", init as RequestInit),

@@ -2,8 +2,10 @@
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Admission } from "../../transport/admission/admission.ts";
+import type { Peer } from "../../transport/grpc.ts";
 import { defaultFetchLimits } from "../../transport/http/fetch-limits.ts";
-import { Http1Connection, type Http1Host, type Http1Peer } from "../../transport/http/http1-connection.ts";
+import { Http1Connection, type Http1Host } from "../../transport/http/http1-connection.ts";
 import type { FetchService } from "../../transport/http/respond.ts";
 import type { CompleteResponse, HttpRequest } from "../../transport/http.ts";
 import type { Http1Limits } from "../../transport/http1/limits.ts";
@@ -13,7 +15,8 @@ import { Exchange } from "./exchange.ts";
 
 export interface PeerConnectionOptions {
   readonly socket: Socket;
-  readonly peer: Http1Peer;
+  readonly peer: Peer;
+  readonly admission: Pick<Admission, "open">;
   readonly limits: Http1Limits;
   readonly clock: Clock;
   readonly timers: CoarseTimers;
@@ -37,7 +40,7 @@ export class PeerConnection implements Http1Host {
   #headTimer: Timer | undefined;
 
   constructor(options: PeerConnectionOptions) {
-    const { socket, peer, limits, clock, logger } = options;
+    const { socket, peer, admission, limits, clock, logger } = options;
     this.#options = options;
     this.timers = options.timers;
     this.clock = clock;
@@ -55,7 +58,10 @@ export class PeerConnection implements Http1Host {
       onEvicted: (error) =>
         logger.warn("closed connection on peer endpoint", { "remote-addr": peer.address, error }),
     };
-    this.http = new Http1Connection(this, socket, peer);
+    this.http = new Http1Connection(this, socket, (owner) => ({
+      ...peer,
+      account: admission.open(owner, true),
+    }));
     this.#bodyTimer = new IdleTimer(clock, limits.bodyTimeoutMs, () => this.http.destroy());
   }
 

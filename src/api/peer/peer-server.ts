@@ -127,10 +127,10 @@ export class PeerServer implements AdmittingServer {
       return;
     }
     const allowsHost = peer.secure ? undefined : this.#options.allowsHost;
-    const account = this.#admission.open(true);
     const connection = new PeerConnection({
       socket,
-      peer: { ...peer, account },
+      peer,
+      admission: this.#admission,
       timers: this.#timers,
       logger: this.#logger,
       limits: this.#limits.http,

@@ -4,9 +4,15 @@ import { memoryShortText } from "../../codec/errors/reasons.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 import { type Claim, type ClientMemory, claimWaitMs } from "./client-memory.ts";
+import type { ConnectionSendBudget, SendingConnection } from "./connection-send-budget.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";
-import { MessageCharge, RequestAccount, type RequestBudget } from "./request-budget.ts";
-import type { ConnectionSendBudget, ServerSendBudget } from "./send-budget.ts";
+import {
+  type EvictableConnection,
+  MessageCharge,
+  RequestAccount,
+  type RequestBudget,
+} from "./request-budget.ts";
+import type { ServerSendBudget } from "./send-budget.ts";
 
 const KiB = 1024;
 
@@ -71,13 +77,18 @@ export interface AccountHost {
   admitIdentified(): boolean;
 }
 
+/** The connection to which an account belongs. */
+export interface AccountOwner extends EvictableConnection, SendingConnection {
+  /** Called when `Account.keptCalls` has grown. */
+  onCallKept?(): void;
+}
+
 export class Account extends RequestAccount {
+  readonly owner: AccountOwner;
   readonly sendBudget: ConnectionSendBudget;
   readonly openedMs: number;
   /** The number of open calls whose memory is kept. */
   keptCalls = 0;
-  /** Called when `keptCalls` has grown. Set by the connection. */
-  onCallKept: (() => void) | undefined = undefined;
   #keptBytes = 0;
   /** Claims do not wait before this time, because one has just waited without success. */
   #waitsFromMs = 0;
@@ -87,14 +98,15 @@ export class Account extends RequestAccount {
   #checkedMs: number;
   #paused: { readonly timer: Timer; readonly resume: () => void } | undefined = undefined;
 
-  constructor(host: AccountHost, isAnonymous: boolean, authenticator?: Authenticator) {
-    super(isAnonymous ? host.anonymous : host.requests);
+  constructor(host: AccountHost, owner: AccountOwner, isAnonymous: boolean, authenticator?: Authenticator) {
+    super(isAnonymous ? host.anonymous : host.requests, owner);
+    this.owner = owner;
     this.#host = host;
     this.#authenticator = authenticator;
     this.isAnonymous = isAnonymous;
     this.openedMs = host.clock.monotonicMs();
     this.#checkedMs = this.openedMs;
-    this.sendBudget = host.responses.open();
+    this.sendBudget = host.responses.open(owner);
     if (isAnonymous) this.sendBudget.chargeTo((bytes) => this.charge(bytes));
     this.keep(overheadBytes.connection);
   }

@@ -6,6 +6,7 @@ import { gzipSync } from "node:zlib";
 import { errors } from "../../codec/errors/table.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
+import { noConnection } from "../testing/no-connection.ts";
 import { grpcMessage, RawClient } from "../testing/raw-client.ts";
 import { testLimits, testRoutes } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
@@ -174,7 +175,7 @@ describe("connections without an identity", () => {
   it("use none of the shared response budget, and are not paused once they have one", () => {
     const host = new FakeTimerHost();
     const admission = new Admission({}, new CoarseTimers(host));
-    const account = admission.open(true);
+    const account = admission.open(noConnection, true);
     account.sendBudget.changeReserved(MiB);
     assert.equal(admission.responses.usedBytes, 0);
     let isResumed = false;
@@ -191,7 +192,7 @@ describe("connections without an identity", () => {
     const admission = new Admission({}, new CoarseTimers(host));
     let served = 0;
     for (let count = 0; count < 10; count++) {
-      const account = admission.open(true);
+      const account = admission.open(noConnection, true);
       const flood = () => {
         do {
           served++;
@@ -200,7 +201,7 @@ describe("connections without an identity", () => {
       };
       flood();
     }
-    const [probe, user] = [admission.open(true), admission.open(false)];
+    const [probe, user] = [admission.open(noConnection, true), admission.open(noConnection, false)];
     for (let stepMs = 0; stepMs < 10_000; stepMs += 4) {
       host.advanceTo(host.nowMs + 4);
       if (stepMs % 100 === 0) probe.spend(1, 0);

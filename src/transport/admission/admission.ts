@@ -3,7 +3,13 @@
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
-import { Account, type AccountHost, type Authenticator, overheadBytes } from "./account.ts";
+import {
+  Account,
+  type AccountHost,
+  type AccountOwner,
+  type Authenticator,
+  overheadBytes,
+} from "./account.ts";
 import { ClientMemory, type MemoryLimit } from "./client-memory.ts";
 import { type Overdraft, RequestBudget } from "./request-budget.ts";
 import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
@@ -136,7 +142,7 @@ export class Admission implements AccountHost {
   }
 
   /** Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or `Account.trust`. */
-  open(isAnonymous: boolean, authenticator?: Authenticator): Account {
+  open(owner: AccountOwner, isAnonymous: boolean, authenticator?: Authenticator): Account {
     const fits = this.makeFit(overheadBytes.connection);
     if (fits && this.surplus.size > 0) this.surplus.clear();
 
@@ -145,7 +151,7 @@ export class Admission implements AccountHost {
     const isSurplus = !fits && !hasReplacedUnused;
     if (isSurplus && this.surplus.size >= this.#surplusMax) this.#closeSurplus();
 
-    const account = new Account(this, isAnonymous, authenticator);
+    const account = new Account(this, owner, isAnonymous, authenticator);
     if (isSurplus) this.surplus.add(account);
     return account;
   }

@@ -2,8 +2,11 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../grpc.ts";
+import { noConnection } from "../testing/no-connection.ts";
 import { runRead, runUnaryRead, type StepRunner } from "./backpressure.ts";
-import { type ConnectionSendBudget, ReadReservation, ServerSendBudget } from "./send-budget.ts";
+import type { ConnectionSendBudget } from "./connection-send-budget.ts";
+import { ReadReservation } from "./read-reservation.ts";
+import { ServerSendBudget } from "./send-budget.ts";
 
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
@@ -36,7 +39,9 @@ function* oneStep(): Generator<undefined, string, undefined> {
 }
 
 it("completes a small read while larger ones wait, even across event-loop iterations", () => {
-  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open(
+    noConnection,
+  );
   budget.addLarge({ pendingBytes: 200 });
   budget.changePending(260);
   assert.deepEqual([budget.readMustWait, budget.callMustWait], [true, false]);
@@ -68,7 +73,7 @@ it("completes a small read while larger ones wait, even across event-loop iterat
 
 it("pauses a read at its threshold within its first time slice, and releases it when the call is cancelled", () => {
   const [batchBytes, connectionBytes] = [128 * 1024, 2048 * 1024];
-  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open();
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open(noConnection);
   budget.addLarge({ pendingBytes: connectionBytes });
   budget.changePending(connectionBytes);
   const listeners: (() => void)[] = [];
@@ -99,7 +104,7 @@ it("pauses a read at its threshold within its first time slice, and releases it 
 
 it("holds small reads to the limit when they run later than they were admitted", () => {
   const [responseBytes, connectionBytes] = [50_000, 1_000_000];
-  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open();
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes }).open(noConnection);
   budget.changePending(0.6 * connectionBytes);
   const call = callOn(budget);
   const { server, runAll } = busyServer();
@@ -111,7 +116,7 @@ it("holds small reads to the limit when they run later than they were admitted",
 });
 
 it("does not start a streaming read if the budget ran out after its call was admitted", () => {
-  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100 }).open();
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100 }).open(noConnection);
   budget.changePending(200);
   const call = callOn(budget);
   const reservation = new ReadReservation(call, 1);

@@ -7,8 +7,8 @@ import { errors } from "../../codec/errors/table.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { type Account, isReleasing, overheadBytes } from "./account.ts";
+import { ReadReservation, smallReadBytes } from "./read-reservation.ts";
 import { MessageCharge, throttledBytesMax } from "./request-budget.ts";
-import { ReadReservation } from "./send-budget.ts";
 
 /** A call as its transport sees it. */
 interface TransportCall extends GrpcCall {
@@ -99,7 +99,7 @@ export class AdmittedRequest {
       this.#charge.release();
       account.charge(-openBytes);
       account.keptCalls++;
-      account.onCallKept?.();
+      account.owner.onCallKept?.();
       proceed();
     };
 
@@ -244,7 +244,7 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
 
   const reservation = new ReadReservation(call, requestBytes);
   server.runSteps(
-    trySmallRead(read.steps(reservation), reservation, requestBytes + sendBudget.smallReadBytes),
+    trySmallRead(read.steps(reservation), reservation, requestBytes + smallReadBytes),
     (small) => {
       // Other responses may have used up the budget while this read was queued.
       if (small === undefined || sendBudget.callMustWait) return run();
@@ -304,11 +304,11 @@ export class StreamBudget {
     const waitsForClient = this.#call.waitIfUnread?.() === true;
     if (waitsForClient) return false;
 
-    const kind = this.isReplaying ? "replay" : "stream";
-    if (sendBudget?.mustWait(kind) !== true) return true;
+    const producer = this.isReplaying ? "replay" : "message";
+    if (sendBudget === undefined || sendBudget.allows(producer)) return true;
     if (this.#hasSmallResponses && this.#call.pendingBytes === 0) return true;
 
-    this.#cancelWait = sendBudget.waitFor(kind, () => {
+    this.#cancelWait = sendBudget.waitFor(producer, () => {
       this.#cancelWait = undefined;
       this.#onCapacity();
     });

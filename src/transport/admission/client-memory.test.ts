@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
+import { noConnection } from "../testing/no-connection.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
 import type { Account } from "./account.ts";
 import { Admission } from "./admission.ts";
@@ -20,8 +21,8 @@ function setUp(factor = 1) {
     for (let passedMs = 0; passedMs < ms; passedMs += 10) host.advanceTo(host.nowMs + 10);
   };
   const open = (count: number, isAnonymous: boolean) =>
-    Array.from({ length: count }, () => admission.open(isAnonymous));
-  return { admission, other, advance, open, account: admission.open(false) };
+    Array.from({ length: count }, () => admission.open(noConnection, isAnonymous));
+  return { admission, other, advance, open, account: admission.open(noConnection, false) };
 }
 
 /** Returns the MiB that `account` may keep. */
@@ -97,7 +98,7 @@ describe("long-lived state", () => {
       for (const old of [...connected].filter(({ isClosed }) => isClosed)) {
         connected.delete(old);
         if (old.openedMs > account.openedMs) lifetimesMs.push(admission.clock.monotonicMs() - old.openedMs);
-        admission.serveInTurn(() => connected.add(admission.open(false)));
+        admission.serveInTurn(() => connected.add(admission.open(noConnection, false)));
       }
     }
     assert.ok(lifetimesMs.length > 200);

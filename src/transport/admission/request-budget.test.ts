@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { GrpcHandler } from "../grpc.ts";
 import { ErrorCode } from "../http2/protocol.ts";
+import { noConnection } from "../testing/no-connection.ts";
 import { grpcMessage, grpcMessages, RawClient } from "../testing/raw-client.ts";
 import { testLimits, testRoutes } from "../testing/test-server.ts";
 import { assertServes, withClient } from "../testing/with-client.ts";
@@ -148,7 +149,7 @@ describe("a slow reservation", () => {
     const clock = new FakeClock();
     const budget = new RequestBudget(6 * MiB, clock);
     const events: string[] = [];
-    const reserve = (name: string, account = new RequestAccount(budget)) => {
+    const reserve = (name: string, account = new RequestAccount(budget, noConnection)) => {
       const charge = new MessageCharge(account, () =>
         events.push(`${name} ${charge.isGranted ? "granted" : "revoked"}`),
       );
@@ -184,7 +185,7 @@ describe("a slow reservation", () => {
 
   it("of a handler is revoked unless the request waits to be proposed", async () => {
     const { clock, budget, events, reserve } = setUp();
-    const account = new RequestAccount(budget);
+    const account = new RequestAccount(budget, noConnection);
     MessageCharge.forHandler(account, 2 * MiB, false);
     account.waitingRequests = 1;
     reserve("new");
@@ -203,8 +204,7 @@ describe("a full budget", () => {
     const budget = new RequestBudget(8 * MiB, clock);
     const closed: string[] = [];
     const hold = (name: string, bytes: number) => {
-      const account = new RequestAccount(budget);
-      account.onEvicted = () => closed.push(name);
+      const account = new RequestAccount(budget, { evict: () => closed.push(name) });
       account.charge(bytes);
       clock.runIteration();
       return account;

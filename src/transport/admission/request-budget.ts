@@ -253,6 +253,11 @@ export class RequestBudget {
   }
 }
 
+export interface EvictableConnection {
+  /** Closes the connection at once. */
+  evict(reason: string): void;
+}
+
 /** One connection's use of a budget. */
 export class RequestAccount {
   budget: RequestBudget;
@@ -267,16 +272,16 @@ export class RequestAccount {
   /** True until a request on the connection has shown an identity. */
   isAnonymous = false;
   isClosed = false;
-  /** Closes the connection at once. Set by the connection. */
-  onEvicted: (reason: string) => void = () => {};
   readonly queued = new Set<MessageCharge>();
+  readonly #connection: EvictableConnection;
   #messageBytes = 0;
   #isThrottled = false;
   /** Set once a closed account no longer counts in its budget. */
   #isDetached = false;
 
   /** The caller must `close` the account. */
-  constructor(budget: RequestBudget) {
+  constructor(budget: RequestBudget, connection: EvictableConnection) {
+    this.#connection = connection;
     this.budget = budget;
     budget.accounts.add(this);
   }
@@ -363,7 +368,7 @@ export class RequestAccount {
 
   evict(reason: string): void {
     this.close();
-    this.onEvicted(reason);
+    this.#connection.evict(reason);
   }
 
   /** Releases everything except messages, which stay charged until their handlers release them. Idempotent. */

@@ -1,9 +1,18 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { type ConnectionSendBudget, ReadReservation, ServerSendBudget } from "./send-budget.ts";
+import { noConnection } from "../testing/no-connection.ts";
+import type { ConnectionSendBudget } from "./connection-send-budget.ts";
+import { ReadReservation } from "./read-reservation.ts";
+import { ServerSendBudget } from "./send-budget.ts";
 
-const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallTimeoutMs: 1000 };
+const limits = {
+  connectionBytes: 100,
+  serverBytes: 1000,
+  largeReadBytes: 20,
+  turnTimeoutMs: 1000,
+  stallTimeoutMs: 1000,
+};
 
 function setUp(more: Partial<typeof limits> = {}) {
   const clock = new FakeClock();
@@ -44,7 +53,7 @@ function large(budget: ConnectionSendBudget, bytes: number) {
 describe("ConnectionSendBudget", () => {
   it("starts calls in order and skips cancelled ones", () => {
     const { memory: server, drain } = setUp();
-    const budget = server.open();
+    const budget = server.open(noConnection);
     budget.changePending(101);
     assert.ok(budget.callMustWait);
     const log: string[] = [];
@@ -65,9 +74,9 @@ describe("ConnectionSendBudget", () => {
     assert.equal(server.waitingCalls, 0);
   });
 
-  it("exempts one large response, whether being read or being sent", () => {
+  it("does not count one large response, whether being read or being sent", () => {
     const { memory: server, drain } = setUp({ serverBytes: 10_000 });
-    const budget = server.open();
+    const budget = server.open(noConnection);
     const log: string[] = [];
     const [first, second] = [reserve(budget, 0), reserve(budget, 0)];
     first.add(5000);
@@ -89,8 +98,8 @@ describe("ConnectionSendBudget", () => {
   });
 
   it("reserves capacity for calls and streams", () => {
-    const budget = setUp().memory.open();
-    const saturation = () => [budget.readMustWait, budget.callMustWait, budget.mustWait("stream")];
+    const budget = setUp().memory.open(noConnection);
+    const saturation = () => [budget.readMustWait, budget.callMustWait, !budget.allows("message")];
     budget.changePending(50);
     assert.deepEqual(saturation(), [false, false, false]);
     budget.changePending(25);
@@ -103,12 +112,12 @@ describe("ConnectionSendBudget", () => {
 
   it("resumes streams before calls, regardless of arrival order", () => {
     const { memory: server, drain } = setUp();
-    const budget = server.open();
+    const budget = server.open(noConnection);
     budget.changePending(101);
     const log: string[] = [];
     budget.waitFor("call", () => log.push("call"));
-    budget.waitFor("stream", () => log.push("stream"));
-    const cancel = budget.waitFor("stream", () => log.push("gone"));
+    budget.waitFor("message", () => log.push("stream"));
+    const cancel = budget.waitFor("message", () => log.push("gone"));
     cancel();
     budget.changePending(-2);
     drain();
@@ -120,13 +129,13 @@ describe("ConnectionSendBudget", () => {
 
   it("resumes reads one at a time, oldest first", () => {
     const { clock, memory: server, drain } = setUp();
-    const budget = server.open();
+    const budget = server.open(noConnection);
     const log: string[] = [];
     budget.changePending(101);
     for (const name of ["first", "second", "third"]) proceed(reserve(budget, 1), log, name);
     budget.changePending(-1);
     drain();
-    assert.deepEqual(log, ["first"], "the oldest read gets the large-response exemption");
+    assert.deepEqual(log, ["first"], "the oldest read is the uncounted one");
     budget.changePending(-60);
     clock.runIteration();
     assert.deepEqual(log, ["first", "second"]);
@@ -135,7 +144,7 @@ describe("ConnectionSendBudget", () => {
   });
 
   it("wakes a paused read when it ends", () => {
-    const budget = setUp().memory.open();
+    const budget = setUp().memory.open(noConnection);
     budget.changePending(200);
     const log: string[] = [];
     const reservation = reserve(budget, 0);
@@ -148,9 +157,9 @@ describe("ConnectionSendBudget", () => {
 });
 
 describe("ServerSendBudget", () => {
-  it("passes the exemption to an older read of the same connection when both are paused", () => {
+  it("passes the turn to an older read of the same connection when both are paused", () => {
     const { memory: server, drain } = setUp({ connectionBytes: 2400 });
-    const budget = server.open();
+    const budget = server.open(noConnection);
     const log: string[] = [];
     const [older, newer] = [reserve(budget, 600), reserve(budget, 600)];
     proceed(newer, log, "newer");
@@ -169,9 +178,9 @@ describe("ServerSendBudget", () => {
 
   it("admits small connections and one large read at a time when over the limit", () => {
     const { memory: server, drain } = setUp();
-    const idle = [server.open(), server.open()];
+    const idle = [server.open(noConnection), server.open(noConnection)];
     for (const budget of idle) large(budget, 600);
-    const [a, b] = [server.open(), server.open()];
+    const [a, b] = [server.open(noConnection), server.open(noConnection)];
     a.changePending(10);
     assert.ok(!a.callMustWait);
     const log: string[] = [];
@@ -188,9 +197,23 @@ describe("ServerSendBudget", () => {
     assert.deepEqual(log, ["a", "b"]);
   });
 
+  it("gives each waiting connection the turn before any gets it again", () => {
+    const { memory: server, drain } = setUp({ connectionBytes: 100_000 });
+    const [a, b] = [server.open(noConnection), server.open(noConnection)];
+    const reads = { a1: reserve(a, 2000), a2: reserve(a, 2000), b1: reserve(b, 2000), b2: reserve(b, 2000) };
+    const log: (keyof typeof reads)[] = [];
+    for (const [name, read] of Object.entries(reads)) proceed(read, log, name);
+
+    for (let count = 0; count < 4; count++) {
+      drain();
+      reads[log[count]!].end();
+    }
+    assert.deepEqual(log, ["a1", "b1", "a2", "b2"]);
+  });
+
   it("lets small responses overtake a large one on the same connection", () => {
     const { memory: server, drain } = setUp();
-    const budget = server.open();
+    const budget = server.open(noConnection);
     const log: string[] = [];
     const reservation = reserve(budget, 0);
     reservation.add(5000);
@@ -206,15 +229,14 @@ describe("ServerSendBudget", () => {
     assert.ok(!other.canProceed());
   });
 
-  /** Returns a factory for connections that append their name to `shed` when their responses are dropped. */
-  function readers(server: ServerSendBudget, shed: string[]) {
+  /** Returns a factory for connections that append their name to `aborted` when their responses are dropped. */
+  function readers(server: ServerSendBudget, aborted: string[]) {
     return (name: string, bytes: number) => {
-      const budget = server.open();
-      const response = large(budget, bytes);
-      budget.shed = () => {
-        shed.push(name);
+      const abortUnread = () => {
+        aborted.push(name);
         response.send(response.pendingBytes);
       };
+      const response = large(server.open({ ...noConnection, abortUnread }), bytes);
       return response;
     };
   }
@@ -222,14 +244,14 @@ describe("ServerSendBudget", () => {
   /** Starts a read that is too large for a fair share, and returns a function that reports whether it may proceed. */
   function largeRead(server: ServerSendBudget): () => boolean {
     const log: string[] = [];
-    proceed(reserve(server.open(), 900), log, "read");
+    proceed(reserve(server.open(noConnection), 900), log, "read");
     return () => log.length > 0;
   }
 
   it("does not count one slow client against the others, and drops the response of a second one", async () => {
     const { clock, memory: server, drain } = setUp();
-    const shed: string[] = [];
-    const open = readers(server, shed);
+    const aborted: string[] = [];
+    const open = readers(server, aborted);
     open("first", 5000);
     await clock.advance(5000);
     const second = open("second", 3000);
@@ -237,7 +259,7 @@ describe("ServerSendBudget", () => {
       second.send(100);
       await clock.advance(250);
     }
-    assert.deepEqual(shed, ["second"]);
+    assert.deepEqual(aborted, ["second"]);
     const mayProceed = largeRead(server);
     drain();
     assert.ok(mayProceed());
@@ -246,8 +268,8 @@ describe("ServerSendBudget", () => {
 
   it("never drops the response of a client that reads, however recently it was queued", async () => {
     const { clock, memory: server } = setUp();
-    const shed: string[] = [];
-    const open = readers(server, shed);
+    const aborted: string[] = [];
+    const open = readers(server, aborted);
     open("stalled", 5000);
     for (let count = 0; count < 20; count++) {
       const response = open("reading", 3000);
@@ -255,20 +277,20 @@ describe("ServerSendBudget", () => {
       await clock.advance(700);
       response.send(3000);
     }
-    assert.deepEqual(shed, []);
+    assert.deepEqual(aborted, []);
   });
 
   it("allows indefinite stalls up to the limit, plus one connection beyond it", async () => {
     const { clock, memory: server } = setUp();
-    const shed: string[] = [];
-    const open = readers(server, shed);
+    const aborted: string[] = [];
+    const open = readers(server, aborted);
     for (let count = 0; count < 10; count++) open(`${count}`, 50);
     open("huge", 5000);
     await clock.advance(60_000);
-    assert.deepEqual(shed, []);
+    assert.deepEqual(aborted, []);
     for (const name of ["a", "b", "c"]) open(name, 400);
     await clock.advance(60_000);
-    assert.deepEqual(shed, ["a", "b"]);
+    assert.deepEqual(aborted, ["a", "b"]);
   });
 });
 
@@ -277,7 +299,7 @@ describe("a server whose time budget other work uses up", () => {
     const { clock, memory: server } = setUp();
     clock.iterationBudget.isOver = () => true;
     const log: string[] = [];
-    const [blocked, ready] = [server.open(), server.open()];
+    const [blocked, ready] = [server.open(noConnection), server.open(noConnection)];
     blocked.changePending(101);
     blocked.waitFor("call", () => log.push("blocked"));
     ready.waitFor("call", () => log.push("ready"));
@@ -288,10 +310,9 @@ describe("a server whose time budget other work uses up", () => {
 
 it("does not disconnect clients whose messages wait for the server to convert them", () => {
   const { clock, memory: server, drain } = setUp();
-  const shed = new Set<number>();
+  const aborted = new Set<number>();
   for (let at = 0; at < 10; at++) {
-    const budget = server.open();
-    budget.shed = () => shed.add(at);
+    const budget = server.open({ ...noConnection, abortUnread: () => aborted.add(at) });
     budget.unconvertedBytes = 400;
     budget.changePending(at === 3 ? 410 : 400);
   }
@@ -299,5 +320,5 @@ it("does not disconnect clients whose messages wait for the server to convert th
     clock.advance(50);
     drain();
   }
-  assert.deepEqual([...shed], [3]);
+  assert.deepEqual([...aborted], [3]);
 });

@@ -2,9 +2,9 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { type Denial, overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
+import { largeResponseBytes } from "../admission/connection-send-budget.ts";
 import { followsRedirects } from "../admission/credentials.ts";
 import { unreservedBytesMax } from "../admission/request-budget.ts";
-import { largeResponseBytes } from "../admission/send-budget.ts";
 import type {
   CallTimes,
   GrpcCall,
@@ -25,9 +25,9 @@ import { messagePrefixBytes } from "./deframer.ts";
 import { gunzipMessage } from "./gunzip.ts";
 import { MessageBuffer } from "./message-buffer.ts";
 import type { ServedCallPlan } from "./plan.ts";
+import { RereadResponse } from "./reread-response.ts";
 import { headersFor, type ResponseBlocks, trailersFor, trailersOnly } from "./response-blocks.ts";
 import { putMessage, putSmallResponse, smallResponseOverhead } from "./small-response.ts";
-import { SpilledResponse } from "./spilled-response.ts";
 import { Deadline } from "./timeout.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
@@ -37,11 +37,10 @@ const callPendingMaxBytes = 128 * 1024 * 1024;
 
 /** A message is copied if it would keep a socket chunk alive that is larger than itself by this factor, plus 4 KiB. */
 const viewFactorMax = 4;
-/**
- * A response is taken back only if it has this much queued: at first, once it is being read again, and once its client has
- * stopped reading. The `kept` bytes stay queued, which shows when the client continues.
- */
-const spillBytes = { first: 128 * 1024, again: 512 * 1024, stalled: 16 * 1024, kept: 4096 };
+/** A response is discarded only if it has this much queued. Each further time repeats the read from its start, and so needs more. */
+const discardedBytesMin = { first: 128 * 1024, again: 512 * 1024 };
+/** This much of a discarded response stays queued, which shows when the client continues. */
+const undiscardedBytes = 4096;
 
 const noParts: readonly Uint8Array[] = [];
 
@@ -68,7 +67,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   #response: Uint8Array | readonly Uint8Array[] | undefined = undefined;
   #admitted: AdmittedRequest | undefined = undefined;
   /** Set for a large response that can be read again. */
-  #spill: SpilledResponse | undefined = undefined;
+  #reread: RereadResponse | undefined = undefined;
   /** The part of a `PartialMessage` that has not been queued yet. */
   #missingBytes = 0;
 
@@ -349,8 +348,8 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.#countSent(length);
     this.queueMessage([messagePrefix(length), ...parts], false);
     if (length > largeResponseBytes) this.connection.sendBudget.addLarge(this);
-    if (reread !== undefined && length >= spillBytes.first)
-      this.#spill = this.#spillOf(reread, length, length);
+    if (reread !== undefined && length >= discardedBytesMin.first)
+      this.#reread = this.#rereadOf(reread, length, length);
     this.end();
   }
 
@@ -360,31 +359,30 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.sendHeaders();
     this.#countSent(bytes);
     this.#finishWith(GrpcCode.ok);
-    this.#spill = this.#spillOf(reread, 0, bytes);
+    this.#reread = this.#rereadOf(reread, 0, bytes);
     this.queueMessage([messagePrefix(bytes)], false);
   }
 
-  override spill(isStalled: boolean): void {
+  override discardRereadable(): void {
     const { connection, outgoing, pendingBytes } = this;
-    const spill = this.#spill;
-    if (spill === undefined) return;
+    const reread = this.#reread;
+    if (reread === undefined) return;
 
-    const movingBytesMin = spill.isReading ? spillBytes.again : spillBytes.first;
-    const bytesMin = isStalled ? spillBytes.stalled : movingBytesMin;
+    const bytesMin = reread.isReading ? discardedBytesMin.again : discardedBytesMin.first;
     if (pendingBytes < bytesMin) return;
 
-    const kept = new Uint8Array(Math.min(spillBytes.kept, outgoing!.nextMessageBytes()));
+    const kept = new Uint8Array(Math.min(undiscardedBytes, outgoing!.nextMessageBytes()));
     outgoing!.take(kept, 0, kept.length);
     connection.addPending(-kept.length);
     connection.dropOutput(outgoing!);
     outgoing!.isFinishing = false;
-    spill.takeBack(pendingBytes - kept.length);
+    reread.takeBack(pendingBytes - kept.length);
     this.queueMessage([kept], false);
   }
 
-  #spillOf(reread: Reread, sentBytes: number, totalBytes: number): SpilledResponse {
+  #rereadOf(reread: Reread, sentBytes: number, totalBytes: number): RereadResponse {
     const { account, encoding, environment } = this.connection;
-    return new SpilledResponse(reread, sentBytes, totalBytes, {
+    return new RereadResponse(reread, sentBytes, totalBytes, {
       account,
       clock: environment.clock,
       send: (batch, isLast) => {
@@ -510,7 +508,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.connection.keepalive.hasSent = true;
     const { pendingBytes } = this;
     if (pendingBytes === 0 && this.outgoing?.isFinishing === false) this.outgoing = undefined;
-    if (pendingBytes === 0) this.#spill?.pull();
+    if (pendingBytes === 0) this.#reread?.pull();
     if (this.#listeners?.wantsDrain !== true || pendingBytes >= callHighWaterBytes / 2 || this.isOver) return;
     if (this.isBacklogged) return;
     this.#listeners.wantsDrain = false;
@@ -518,7 +516,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   }
 
   override closeLocal(): void {
-    this.#spill?.stop();
+    this.#reread?.stop();
     super.closeLocal();
   }
 
@@ -626,7 +624,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
 
   /** The client reset the stream or disconnected. */
   onAborted(): void {
-    this.#spill?.stop();
+    this.#reread?.stop();
     if (!this.isOver) this.#finishWith(GrpcCode.canceled);
     this.#cancel();
   }

@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { pauseReading } from "../../lib/runtime/socket-internals.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
-import type { Account } from "../admission/account.ts";
+import type { Account, AccountOwner } from "../admission/account.ts";
 import { notReadingReason } from "../admission/send-budget.ts";
 import type { Peer } from "../grpc.ts";
 import { CompleteResponse, type HeaderFields, type HttpHeaders } from "../http.ts";
@@ -22,7 +22,8 @@ const readAheadBytes = 16 * 1024;
 const lingerMs = 2_000;
 const continueResponse = Buffer.from("HTTP/1.1 100 Continue\r\n\r\n");
 
-export type Http1Peer = Peer & { readonly account: Account };
+/** Opens the account of a new connection, and returns its remote end. */
+export type OpenPeer = (owner: AccountOwner) => Peer & { readonly account: Account };
 
 /** The server that owns a connection. */
 export interface Http1Host {
@@ -63,7 +64,7 @@ interface Exchange {
  * The server side of an HTTP/1.1 connection, on any port. It serves one request at a time: a pipelined
  * request is parsed only after the previous response has been sent.
  */
-export class Http1Connection implements HttpSink<RequestHead>, ResponseConnection, BodySource {
+export class Http1Connection implements HttpSink<RequestHead>, ResponseConnection, BodySource, AccountOwner {
   readonly socket: Socket;
   readonly account: Account;
   /** Whether a response is in progress. An open WebSocket counts as one. */
@@ -86,24 +87,28 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   #isClosing = false;
   #lingerTimer: TimerEntry | undefined = undefined;
 
-  constructor(host: Http1Host, socket: Socket, peer: Http1Peer) {
+  constructor(host: Http1Host, socket: Socket, openPeer: OpenPeer) {
+    const peer = openPeer(this);
     this.#host = host;
     this.socket = socket;
     this.#peer = peer;
     const limits = { headBytes: host.service.limits.maxHeadBytes, headers: 2000, chunkLineBytes: 4096 };
     this.#parser = new HttpParser(parseRequestHead, limits, this);
     this.account = peer.account;
-    const { sendBudget } = this.account;
-    this.#unsent = new UnsentBytes(socket, sendBudget);
-    // Close the connection when other connections need the memory held by its unread responses.
-    sendBudget.shed = () => {
-      this.#unsent.count();
-      if (sendBudget.pendingBytes > 0) this.account.evict(notReadingReason);
-    };
-    this.account.onEvicted = (reason) => {
-      host.service.onEvicted(reason, peer);
-      this.destroy();
-    };
+    this.#unsent = new UnsentBytes(socket, peer.account.sendBudget);
+  }
+
+  /** A response over HTTP/1.1 is never read again. */
+  discardRereadable(): void {}
+
+  abortUnread(): void {
+    this.#unsent.count();
+    if (this.account.sendBudget.pendingBytes > 0) this.account.evict(notReadingReason);
+  }
+
+  evict(reason: string): void {
+    this.#host.service.onEvicted(reason, this.#peer);
+    this.destroy();
   }
 
   /** Starts serving. `first` holds the bytes already read from the socket. */

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import { collectSoon } from "../../lib/runtime/release-memory.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
-import { Http1Connection, type Http1Host, type Http1Peer } from "./http1-connection.ts";
+import { Http1Connection, type Http1Host, type OpenPeer } from "./http1-connection.ts";
 import type { FetchService } from "./respond.ts";
 
 const collectAfterBytes = 32 * 1024 * 1024;
@@ -34,10 +34,10 @@ export class Http1Server implements Http1Host {
   }
 
   /** Takes ownership of a socket. `first` holds the bytes already read from it. */
-  accept(socket: Socket, peer: Http1Peer, first: Buffer): void {
-    const connection = new Http1Connection(this, socket, peer);
+  accept(socket: Socket, openPeer: OpenPeer, first: Buffer): void {
+    const connection = new Http1Connection(this, socket, openPeer);
     this.#connections.add(connection);
-    if (!peer.account.isAnonymous) this.#idle.set(connection, this.timers.now());
+    if (!connection.account.isAnonymous) this.#idle.set(connection, this.timers.now());
     connection.start(first);
   }
 

@@ -1,7 +1,8 @@
 import type { Socket } from "node:net";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
-import { type Account, isReleasing } from "../admission/account.ts";
-import { type ConnectionSendBudget, notReadingReason } from "../admission/send-budget.ts";
+import { type Account, type AccountOwner, isReleasing } from "../admission/account.ts";
+import type { ConnectionSendBudget } from "../admission/connection-send-budget.ts";
+import { notReadingReason } from "../admission/send-budget.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import { BdpPing } from "./bdp-ping.ts";
 import { BlockCache } from "./block-cache.ts";
@@ -46,7 +47,7 @@ const rejectedBytesPerControlFrame = 16;
  * Frames are handled by the functions in frames/ (one file per frame type), which operate on the public
  * fields of this class.
  */
-export class Http2Connection {
+export class Http2Connection implements AccountOwner {
   readonly environment: Http2Environment<Http2Connection>;
   readonly limits: ConnectionLimits;
   readonly socket: Socket;
@@ -89,8 +90,9 @@ export class Http2Connection {
   constructor(
     environment: Http2Environment<Http2Connection>,
     socket: Socket,
-    peer: { readonly account: Account },
+    openPeer: (owner: AccountOwner) => { readonly account: Account },
   ) {
+    const peer = openPeer(this);
     const { account } = peer;
     const { sendBudget } = account;
     this.environment = environment;
@@ -100,12 +102,6 @@ export class Http2Connection {
     this.sendBudget = sendBudget;
     this.account = account;
     this.receiving = new ReceiveWindow(this);
-    sendBudget.shed = () => this.#shed();
-    sendBudget.spill = (isStalled) => {
-      for (const stream of this.streams.values()) stream.spill(isStalled);
-    };
-    account.onCallKept = () => this.receiving.allowStreamsBeside(account.keptCalls);
-    account.onEvicted = (reason) => this.#evict(reason);
     const { limits, timers } = environment;
     this.input = new Input(this);
     this.output = new Output({
@@ -349,11 +345,21 @@ export class Http2Connection {
     if (this.sending.canPump) this.requestFlush();
   }
 
+  // ---- AccountOwner ----
+
+  onCallKept(): void {
+    this.receiving.allowStreamsBeside(this.account.keptCalls);
+  }
+
+  discardRereadable(): void {
+    for (const stream of this.streams.values()) stream.discardRereadable();
+  }
+
   /**
    * Frees memory for other connections by resetting streams with a large unread backlog. If there are none,
    * the unread bytes are in the socket or spread over many streams, and the connection is closed.
    */
-  #shed(): void {
+  abortUnread(): void {
     this.#unsent.count();
     if (this.sendBudget.pendingBytes === 0) return;
     const minBytes = this.limits.socketHighWaterBytes / 4;
@@ -443,7 +449,7 @@ export class Http2Connection {
     this.#closeNow(ErrorCode.noError, "too many connections");
   }
 
-  #evict(reason: string): void {
+  evict(reason: string): void {
     this.environment.onError(new Http2ConnectionError(ErrorCode.enhanceYourCalm, reason), this);
     this.#closeNow(ErrorCode.enhanceYourCalm, reason);
   }

@@ -1,4 +1,4 @@
-import type { ConnectionSendBudget } from "../admission/send-budget.ts";
+import type { ConnectionSendBudget } from "../admission/connection-send-budget.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { Output } from "./output.ts";
 import { defaultInitialWindow, defaultMaxFrameBytes } from "./protocol.ts";

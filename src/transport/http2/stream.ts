@@ -1,5 +1,5 @@
 import { overheadBytes } from "../admission/account.ts";
-import type { ConnectionSendBudget } from "../admission/send-budget.ts";
+import type { ConnectionSendBudget } from "../admission/connection-send-budget.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import { type ErrorCode, maxWindow } from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
@@ -77,8 +77,8 @@ export abstract class Http2Stream<Connection extends StreamConnection = StreamCo
   onTrailers(_fields: readonly string[]): void {}
   /** Called after queued bytes have been sent. */
   onSent(): void {}
-  /** Frees queued output that can be produced again. `isStalled` means that the client has stopped reading. */
-  spill(_isStalled: boolean): void {}
+  /** Frees queued output that can be produced again. */
+  discardRereadable(): void {}
 
   /** Returns the desired receive window. `baseBytes` is the window of a stream that buffers nothing. */
   protected wantedWindow(baseBytes: number): number {

@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import type { ConnectionSendBudget } from "../admission/send-budget.ts";
+import type { ConnectionSendBudget } from "../admission/connection-send-budget.ts";
 
 /**
  * Charges the bytes buffered in a socket to the connection's send budget. Runtimes do not report partial

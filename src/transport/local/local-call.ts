@@ -8,8 +8,8 @@ import { errors } from "../../codec/errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
+import { largeResponseBytes, type PendingResponse } from "../admission/connection-send-budget.ts";
 import { metadataBytes } from "../admission/credentials.ts";
-import { largeResponseBytes, type PendingResponse } from "../admission/send-budget.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
 

@@ -20,7 +20,8 @@ const KiB = 1024;
 export const limits: SendLimits = {
   connectionBytes: 256 * KiB,
   serverBytes: 3 * KiB * KiB,
-  largeBytes: 64 * KiB,
+  largeReadBytes: 64 * KiB,
+  turnTimeoutMs: 1000,
   stallTimeoutMs: 1000,
 };
 

@@ -15,7 +15,7 @@ import { checkRange } from "../../../state/auth/permission.ts";
 import { checkRangeStream } from "../../../state/mvcc/check/check-request.ts";
 import { isKeyOrdered } from "../../../state/mvcc/read/range.ts";
 import { runRead } from "../../../transport/admission/backpressure.ts";
-import { ReadReservation } from "../../../transport/admission/send-budget.ts";
+import { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { withCaller } from "../caller.ts";
 import { serverStreaming, statusOf } from "../handler.ts";

@@ -16,7 +16,7 @@ import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
 import { mayExceedResponseLimit, TxnResponseTooLargeError } from "../../../state/mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
 import { runRead, runUnaryRead } from "../../../transport/admission/backpressure.ts";
-import type { ReadReservation } from "../../../transport/admission/send-budget.ts";
+import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";

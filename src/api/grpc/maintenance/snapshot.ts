@@ -12,7 +12,7 @@ import { encodeUtf8 } from "../../../lib/utf8.ts";
 import { checkAdmin } from "../../../state/auth/permission.ts";
 import type { DatabaseSnapshot } from "../../../state/snapshot/database-snapshot.ts";
 import { runRead } from "../../../transport/admission/backpressure.ts";
-import { ReadReservation } from "../../../transport/admission/send-budget.ts";
+import { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { withCaller } from "../caller.ts";
 import { parse, serverStreaming, statusOf } from "../handler.ts";

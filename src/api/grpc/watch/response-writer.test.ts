@@ -11,6 +11,7 @@ import type { EventBatch } from "../../../state/mvcc/watch/event-batch.ts";
 import type { WatcherInfo } from "../../../state/mvcc/watch/types.ts";
 import { ServerSendBudget } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
+import { noConnection } from "../../../transport/testing/no-connection.ts";
 import type { WatchService } from "../rpc-server.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 
@@ -167,9 +168,9 @@ describe("A watch stream whose client does not read", () => {
     const accepts = (valueBytes: number, replayUpTo: number, usedBytes: number, isOwn: boolean) => {
       const server = new ServerSendBudget({} as never, { connectionBytes: 4000, serverBytes: 80_000 });
       const { call, writer } = callAccepting(0);
-      const sendBudget = server.open();
+      const sendBudget = server.open(noConnection);
       call.peer = { sendBudget };
-      (isOwn ? sendBudget : server.open()).changePending(usedBytes);
+      (isOwn ? sendBudget : server.open(noConnection)).changePending(usedBytes);
       return writer.events({ ...watcher(1n), replayUpTo }, batchOf([valueBytes]), revision, false);
     };
     assert.equal(accepts(5000, 0, 999, true), true);

@@ -259,7 +259,7 @@ export class WatchResponseWriter implements WatchSink {
    * exceeds that mark, and a watcher that falls behind has to read them from the backend again.
    */
   #absorbs(parts: readonly Uint8Array[]): boolean {
-    if (this.#call.peer.sendBudget?.hasSurplus !== true) return false;
+    if (this.#call.peer.sendBudget?.isNearlyEmpty !== true) return false;
     return parts.reduce((sum, { length }) => sum + length, 0) >= largeResponseBytesMin;
   }
 }

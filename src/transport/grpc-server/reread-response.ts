@@ -8,8 +8,8 @@ const readAheadBytes = 64 * 1024;
 /** Batches are sent until they add up to this. */
 const pullBytes = 64 * 1024;
 
-/** The stream that sends a `SpilledResponse`. */
-export interface SpillTarget {
+/** The stream that sends a `RereadResponse`. */
+export interface RereadTarget {
   readonly account: Account;
   readonly clock: YieldClock;
   send(bytes: Uint8Array, isLast: boolean): void;
@@ -21,10 +21,10 @@ export interface SpillTarget {
  * The unsent part of a response that is too large to keep in memory, or whose memory was taken back from a slow client. It is
  * read again one batch at a time, as the client reads.
  */
-export class SpilledResponse {
+export class RereadResponse {
   readonly #source: ResponseSource;
   readonly #totalBytes: number;
-  readonly #target: SpillTarget;
+  readonly #target: RereadTarget;
   /** The read in progress, and the bytes that it has produced. */
   #batches: ReturnType<ResponseSource["read"]> | undefined = undefined;
   #readBytes = 0;
@@ -34,7 +34,7 @@ export class SpilledResponse {
   #cancelWait: (() => void) | undefined = undefined;
 
   /** The first `sentBytes` of the message's `totalBytes` have been passed to `target`. */
-  constructor(reread: Reread, sentBytes: number, totalBytes: number, target: SpillTarget) {
+  constructor(reread: Reread, sentBytes: number, totalBytes: number, target: RereadTarget) {
     this.#source = reread();
     this.#sentBytes = sentBytes;
     this.#totalBytes = totalBytes;
@@ -59,7 +59,7 @@ export class SpilledResponse {
     this.#isScheduled = true;
     const { account, clock } = this.#target;
     clock.nextIteration(() => {
-      if (this.#sentBytes === this.#totalBytes || !account.sendBudget.mustWait("batch")) this.#run();
+      if (this.#sentBytes === this.#totalBytes || account.sendBudget.allows("batch")) this.#run();
       else this.#cancelWait = account.sendBudget.waitFor("batch", () => this.#run());
     });
   }
