@@ -22,8 +22,10 @@ const victimClientCount = 3;
 function allowanceOf(fault: FaultTraits, { library, counts }: LibraryResult, measure: Measure): number {
   const isFailure = measure.startsWith("failed");
   const staysOpen = fault.redirectsLate || (fault.isSickState && !fault.closesPorts);
-  if (staysOpen && library.ignoresRedirects && (isFailure || measure === "late events"))
-    return counts.calls / 4;
+  if (staysOpen && library.ignoresRedirects) {
+    if (measure === "late events") return counts.calls / 4;
+    if (isFailure) return library.repeatsRefusedCalls ? victimClientCount : counts.calls / 4;
+  }
 
   return library.losesCallAfterGoaway && isFailure ? victimClientCount : 0;
 }

@@ -16,8 +16,10 @@ export interface Library {
   readonly balancer?: Balancer;
   /** Whether it repeats a call that a member has rejected on another member, and moves its streams. */
   readonly followsRedirects?: boolean;
-  /** Whether it neither repeats a rejected write nor moves a watch, and so keeps using a member that stays open. */
+  /** Whether it does not move a watch, and keeps sending calls to a member that stays open. */
   readonly ignoresRedirects?: boolean;
+  /** Whether it repeats a refused call once, on its next connection, which is usually to another member. */
+  readonly repeatsRefusedCalls?: boolean;
   /** Whether a client's next call may fail after its connection has ended gracefully, with either server. */
   readonly losesCallAfterGoaway?: boolean;
   /** Whether it resends a write whose outcome is unknown, so that no server can prevent duplicates. */
@@ -47,6 +49,7 @@ const libraries: Record<string, () => Promise<Omit<Library, "name">>> = {
     return {
       command: [binary, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", ...args],
       ignoresRedirects: true,
+      repeatsRefusedCalls: true,
     };
   },
   grpcio: async () => ({
