@@ -1,4 +1,4 @@
-/** The admission policy of a group of listeners: its connection limit and its budgets. docs/operations/memory.md states the rules. */
+/** The admission policy of a group of listeners: its connection limit and its budgets. docs/internals/admission.md states the rules. */
 
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";

@@ -1,6 +1,6 @@
 /**
  * How handlers wait for the send budget: `AdmittedRequest` before a call starts, `runRead` and `runUnaryRead` while it reads from
- * the store, and `StreamBudget` before a message on an open stream. docs/operations/memory.md states the rules.
+ * the store, and `StreamBudget` before a message on an open stream. docs/internals/admission.md states the rules.
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";

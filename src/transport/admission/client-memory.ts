@@ -1,7 +1,7 @@
 /**
  * Decides from the process's real memory whether clients may keep more long-lived state: connections, open streams, watchers, lock
  * waiters and logins. Estimates set a minimum, and bridge the time between two measurements.
- * docs/operations/memory.md states the rules.
+ * docs/internals/admission.md states the rules.
  */
 import type { Clock } from "../../lib/clock.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Counts the memory that connections make the server hold, other than responses and long-lived state, and divides it fairly.
- * docs/operations/memory.md states the rules.
+ * docs/internals/admission.md states the rules.
  *
  * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a *reservation* of its
  * full size, so an admitted message can always complete.
