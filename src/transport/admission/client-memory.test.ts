@@ -79,6 +79,35 @@ describe("long-lived state", () => {
     assert.ok(closed(later) > 1_000);
   });
 
+  it("is not kept from new connections by one that an application has leaked", () => {
+    const { admission, open, account } = setUp();
+    fill(account);
+    open(700, false);
+    const surplusCount = admission.surplus.size;
+
+    const idleMs = 61_000;
+    admission.join({
+      undecidedConnections: 0,
+      closeOldestUndecided: () => false,
+      closeOldestIdle: (minAgeMs) => idleMs >= minAgeMs,
+    });
+    const [added] = open(1, false);
+    assert.ok(surplusCount > 0 && !admission.surplus.has(added!));
+  });
+
+  it("leaves a reserve for new leases, and a larger one for renewals", () => {
+    const { open, account } = setUp();
+    fill(account);
+    const newcomers = open(3_000, false)
+      .filter(({ isClosed }) => !isClosed)
+      .slice(-100);
+    const admitted = (purpose: "other" | "grant" | "renewal") =>
+      newcomers.filter((each) => each.tryKeep(80 * KiB, purpose)).length;
+    assert.equal(admitted("other"), 0);
+    assert.ok(admitted("grant") > 0);
+    assert.ok(admitted("renewal") > 0);
+  });
+
   it("replaces an idle surplus connection before one with a call in progress", () => {
     const { open, account } = setUp();
     fill(account);

@@ -144,7 +144,7 @@ describe("a client that does not shrink the windows of its open streams", () => 
   );
 });
 
-describe("a slow reservation", () => {
+describe("a reservation", () => {
   function setUp() {
     const clock = new FakeClock();
     const budget = new RequestBudget(6 * MiB, clock);
@@ -159,7 +159,7 @@ describe("a slow reservation", () => {
     return { clock, budget, events, reserve };
   }
 
-  it("is revoked only for a connection that has none, and keeps its bytes", async () => {
+  it("that is slow is revoked only for a connection that has none, and keeps its bytes", async () => {
     const { clock, budget, events, reserve } = setUp();
     const fast = reserve("fast");
     reserve("slow").set(100);
@@ -174,13 +174,29 @@ describe("a slow reservation", () => {
     assert.equal(budget.heldBytes, 100);
   });
 
-  it("gives way to another slow one only after ten seconds without progress", async () => {
+  it("that is slow gives way to another slow one only after ten seconds without progress", async () => {
     const { clock, events, reserve } = setUp();
     for (const name of ["a", "b", "c"]) reserve(name);
     await clock.advance(9_000);
     assert.deepEqual(events, ["b revoked", "c granted"]);
     await clock.advance(1_100);
     assert.deepEqual(events.slice(2), ["a revoked", "b granted"]);
+  });
+
+  it("is not overtaken by smaller ones while it waits", () => {
+    const { clock, budget, reserve } = setUp();
+    const holder = reserve("holder");
+    const [large, smaller] = [2 * MiB, MiB / 2].map((bytes) => {
+      const charge = new MessageCharge(new RequestAccount(budget, noConnection), () => {});
+      charge.reserve(bytes);
+      return charge;
+    });
+    clock.runIteration();
+    assert.deepEqual([large!.isGranted, smaller!.isGranted], [false, false]);
+
+    holder.release();
+    clock.runIteration();
+    assert.deepEqual([large!.isGranted, smaller!.isGranted], [true, false]);
   });
 
   it("of a handler is revoked unless the request waits to be proposed", async () => {

@@ -15,11 +15,10 @@ export const unreservedBytesMax = 64 * KiB;
 export const throttledBytesMax = 1 * KiB;
 
 /**
- * Fractions of the budget up to which reservations are granted. A connection's first reservation and small
- * messages have higher limits, so a connection that reserves as much as it can still leaves capacity for
- * both.
+ * Fractions of the budget up to which reservations are granted. A connection's first reservation has the higher limit, so one that
+ * reserves as much as it can still leaves capacity for the others.
  */
-const reservedShares = { first: 3 / 8, small: 1 / 4, further: 1 / 6 };
+const reservedShares = { first: 3 / 8, further: 1 / 6 };
 /**
  * Fractions of the budget for held bytes. Above `throttle` (counting only messages) senders need a reservation for almost
  * every message, and above `reject` a connection gets no more than its fair share. Above the whole budget, connections are
@@ -141,8 +140,7 @@ export class RequestBudget {
     // A single message fits whatever its size.
     if (this.reservedBytes === 0) return true;
 
-    const laterShare = bytes <= unreservedBytesMax ? reservedShares.small : reservedShares.further;
-    const share = account.reservedBytes === 0 ? reservedShares.first : laterShare;
+    const share = account.reservedBytes === 0 ? reservedShares.first : reservedShares.further;
     return this.reservedBytes + bytes <= this.messageBytes * share;
   }
 

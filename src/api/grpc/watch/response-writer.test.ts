@@ -164,7 +164,7 @@ describe("A watch stream whose client does not read", () => {
     assert.deepEqual(ids(), [3n]);
   });
 
-  it("accepts large new events above its high-water mark while the send budget has a surplus", () => {
+  it("accepts large new events above its high-water mark while the send budget is nearly empty", () => {
     const accepts = (valueBytes: number, replayUpTo: number, usedBytes: number, isOwn: boolean) => {
       const server = new ServerSendBudget({} as never, { connectionBytes: 4000, serverBytes: 80_000 });
       const { call, writer } = callAccepting(0);
