@@ -114,13 +114,6 @@ storage-backend: 'sqlite'
 # memory. (etclite only)
 memory-limit: '0'
 
-# Maximum size in bytes of SQLite's page cache, capped by --memory-limit. (etclite only)
-storage-cache-bytes: 8388608
-
-# Maximum bytes of changes in the WAL that are buffered for the backend, capped by --memory-limit. At the limit,
-# writes wait. (etclite only)
-storage-overlay-bytes: 33554432
-
 # -------- Backup --------
 
 # Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix. (etclite only)

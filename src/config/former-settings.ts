@@ -8,6 +8,8 @@
 export const formerSettings: Readonly<Record<string, string>> = {
   "backup-on-empty": 'set "recovery" to automatic (for restore), manual (for wait) or off (for ignore)',
   "replace-corrupt-data": 'set "recovery" to manual (for false), or remove the setting (for true)',
+  "storage-cache-bytes": 'remove the setting, because "memory-limit" sizes all caches',
+  "storage-overlay-bytes": 'remove the setting, because "memory-limit" sizes all buffers',
 };
 
 /** The same for `backup-on-empty`, `BACKUP_ON_EMPTY` and `backupOnEmpty`. */

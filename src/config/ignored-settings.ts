@@ -134,8 +134,6 @@ export function losesProtection({ name, value }: UnusedSetting, isSet: IsSet): b
 const tuningFields: readonly FieldName[] = [
   "storageBackend",
   "memoryLimitBytes",
-  "storageCacheBytes",
-  "storageOverlayBytes",
   "autoCompactionNearQuota",
   "logFormat",
   ...formerlyExperimentalFields,

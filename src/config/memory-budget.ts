@@ -45,7 +45,7 @@ export interface MemoryBudget {
   readonly mayCompile: boolean;
 }
 
-type MemorySettings = Pick<Settings, "memoryLimitBytes" | "storageCacheBytes" | "storageOverlayBytes">;
+type MemorySettings = Pick<Settings, "memoryLimitBytes">;
 
 /** Derives every budget from `--memory-limit` or, if that is 0, from `systemBytes`: the cgroup's or host's memory. */
 export function memoryBudget(settings: MemorySettings, systemBytes: number): MemoryBudget {
@@ -55,10 +55,10 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
   const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
   return {
     limitBytes,
-    overlayBytes: share(16, settings.storageOverlayBytes),
+    overlayBytes: share(16, 32 * MiB),
     rowCacheBytes: share(16, 256 * MiB),
     hotCacheBytes: share(64, 4 * MiB),
-    readerCacheBytes: share(32, settings.storageCacheBytes),
+    readerCacheBytes: share(32, 8 * MiB),
     writerCacheBytes: share(32, 4 * MiB),
     raftLogBytes: share(32, 32 * MiB),
     proposalBytes: share(16, 32 * MiB),

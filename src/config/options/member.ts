@@ -178,16 +178,4 @@ export const storageOptions = {
     isExtension: true,
     help: "Memory for which caches and queues are sized, such as 128MiB. 0 selects the cgroup's limit, or else the host's memory.",
   }),
-  storageCacheBytes: integer("storage-cache-bytes", "uint", {
-    unit: "bytes",
-    default: 8_388_608,
-    isExtension: true,
-    help: "Maximum size in bytes of SQLite's page cache, capped by --memory-limit.",
-  }),
-  storageOverlayBytes: integer("storage-overlay-bytes", "uint", {
-    unit: "bytes",
-    default: 33_554_432,
-    isExtension: true,
-    help: "Maximum bytes of changes in the WAL that are buffered for the backend, capped by --memory-limit. At the limit, writes wait.",
-  }),
 } satisfies OptionTable;

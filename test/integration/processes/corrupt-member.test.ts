@@ -379,7 +379,8 @@ describe("a single member", () => {
   it("keeps acknowledged writes when a corrupt page makes the database unwritable", slow, async () => {
     const member = await prepared("unwritable");
     await member.zeroTable("leased");
-    await member.start({ storageOverlayBytes: 1024 * 1024 });
+    // This limit gives the overlay 1 MiB.
+    await member.start({ memoryLimitBytes: "64MiB" });
     await member.call("kv/deleterange", key("bad"));
     await assert.rejects(member.call("maintenance/defragment"), /^Error: 14 .*failed to read its database/);
     await member.call("kv/put", put("d", "x".repeat(200_000)));
