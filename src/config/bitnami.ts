@@ -2,6 +2,7 @@
  * Recognizes an environment that was written for Bitnami's image of etcd. That image's entry point enables authentication and changes
  * some defaults; etcd itself does neither. Other wrappers of etcd use the same variables, so they never prevent a start.
  */
+import { isLoopback } from "../lib/loopback.ts";
 import type { Config } from "./config.ts";
 
 const passwordVariables = ["ETCD_ROOT_PASSWORD", "ETCD_ROOT_PASSWORD_FILE"];
@@ -39,9 +40,7 @@ export function defaultMismatches(config: Config, exists: (path: string) => bool
   const mismatches: Mismatch[] = [];
 
   // A password alone may belong to a wrapper whose clients are on the same host.
-  const isAdvertised = config.advertiseClientUrls.some(
-    ({ hostname }) => !/^(localhost$|127\.|::1$)/.test(hostname),
-  );
+  const isAdvertised = config.advertiseClientUrls.some(({ hostname }) => !isLoopback(hostname));
   const expectsRemoteClients = isAdvertised || config.bitnamiVariables.includes("ALLOW_NONE_AUTHENTICATION");
   if (expectsRemoteClients && !isSet("listen-client-urls")) {
     mismatches.push({

@@ -2,11 +2,12 @@
  * Implements the SetMemberLocalAddr feature gate, which selects the source address of outgoing peer
  * connections.
  */
+
 import { isIP } from "node:net";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
+import { isLoopback } from "../lib/loopback.ts";
 
-export const isLoopback = (address: string): boolean => /^127\.|^::1$|^::ffff:127\./i.test(address);
 const isUnspecified = (address: string): boolean => /^0\.0\.0\.0$|^::$/.test(address);
 
 /**

@@ -2,17 +2,16 @@
 import type { Config } from "../config/config.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
+import { isLoopback } from "../lib/loopback.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { requiresClientCertificates } from "../transport/tls/tls-settings.ts";
-import { isLoopback } from "./local-address.ts";
 import { isSecure, type ServerTls } from "./tls.ts";
 
 const message =
   "authentication is enabled, but the peer port does not require client certificates: anyone who can reach it can join " +
   "the cluster and read all data; use an https peer URL with --peer-client-cert-auth and --peer-trusted-ca-file";
 
-const isLocal = ({ scheme, hostname }: EtcdUrl): boolean =>
-  scheme.startsWith("unix") || hostname === "localhost" || isLoopback(hostname);
+const isLocal = ({ scheme, hostname }: EtcdUrl): boolean => scheme.startsWith("unix") || isLoopback(hostname);
 
 const requiresCertificate = (url: EtcdUrl, tls: TlsIdentity | undefined): boolean =>
   isSecure(url) && tls !== undefined && requiresClientCertificates(tls.settings);

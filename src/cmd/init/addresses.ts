@@ -1,8 +1,10 @@
 /** The names and addresses of members, and which of them is this host. */
+
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { BlockList, isIP, isIPv4 } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
+import { isLoopback } from "../../lib/loopback.ts";
 import { lookupHost } from "../../lib/runtime/lookup-host.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 
@@ -51,8 +53,6 @@ export const formatPlacements = (members: readonly Placement[]): string =>
 
 export const isSamePlacement = (a: Placement, b: Placement): boolean =>
   a.name === b.name && peerUrlAt(a) === peerUrlAt(b);
-
-export const isLoopback = (host: string): boolean => /^(localhost|127\.[\d.]+|\[::1\])$/.test(host);
 
 /** @throws Error if two members share a name or a port. */
 export function checkDistinct(members: readonly Placement[]): void {

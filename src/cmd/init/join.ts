@@ -1,5 +1,7 @@
 /** `etclite join` and `etclite utl join-token`. */
+
 import { existsSync } from "node:fs";
+import { isLoopback } from "../../lib/loopback.ts";
 import {
   type ClusterSetup,
   currentSetup,
@@ -15,7 +17,6 @@ import {
   formatPlacements,
   isIpAddress,
   isLocalHost,
-  isLoopback,
   isSamePlacement,
   localMembers,
   type Placement,

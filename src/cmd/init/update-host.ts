@@ -1,10 +1,12 @@
 /** Applies a token to a host that is already configured, and whose member may be running. It contacts no server. */
+
 import { existsSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { parseDocument } from "yaml";
 import type { Config } from "../../config/config.ts";
+import { isLoopback } from "../../lib/loopback.ts";
 import {
   formatMembers,
   hasMember,
@@ -25,14 +27,7 @@ import {
 } from "../etcdctl/host-config.ts";
 import { createFiles, replaceOwnedFile } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
-import {
-  formatPlacements,
-  isLoopback,
-  isSamePlacement,
-  type Placement,
-  placementsIn,
-  urlsOf,
-} from "./addresses.ts";
+import { formatPlacements, isSamePlacement, type Placement, placementsIn, urlsOf } from "./addresses.ts";
 import { configFileOf, hasData, initialClusterFor, parseConfig } from "./configure-host.ts";
 import { addContext } from "./context.ts";
 import {

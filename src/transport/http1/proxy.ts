@@ -1,5 +1,7 @@
 /** Selects an HTTP proxy from `http_proxy`, `https_proxy` and `no_proxy`: for S3 by the AWS CLI's rules, and for gRPC by Go's. */
+
 import { BlockList, isIP } from "node:net";
+import { isLoopback } from "../../lib/loopback.ts";
 
 export interface HttpProxy {
   readonly protocol: string;
@@ -66,9 +68,6 @@ export function grpcProxyFor(env: Environment, hostname: string, port: number): 
   );
   return isExcluded ? undefined : parseProxyUrl(value);
 }
-
-const isLoopback = (host: string): boolean =>
-  host === "localhost" || isInSubnet(host, "127.0.0.0", 8) || isInSubnet(host, "::1", 128);
 
 /** Returns undefined unless `value` is an HTTP or HTTPS URL. The scheme may be omitted. */
 function parseProxyUrl(value: string): HttpProxy | undefined {
