@@ -95,9 +95,12 @@ export function intendedFlag(name: string): string | undefined {
   if (fieldOfFlag(flag)) return flag;
   if (fieldOfFlag(`initial-${flag}`)) return `initial-${flag}`;
 
-  const byKey = entries.find(([, { yaml }]) => yaml !== undefined && resembles(name, yaml));
   const flags = entries.map(([, option]) => option.flag);
-  return nearMiss(flag, flags) ?? flags.find((known) => known === `${flag}-file`) ?? byKey?.[1].flag;
+  const byFlag = nearMiss(flag, flags) ?? flags.find((known) => known === `${flag}-file`);
+  if (byFlag !== undefined) return byFlag;
+
+  const byKey = entries.find(([, { yaml }]) => yaml !== undefined && resembles(name, yaml));
+  return byKey?.[1].flag;
 }
 
 /** Whether a member without data could form or join the wrong cluster, or miss its data, if it ignored the setting. */

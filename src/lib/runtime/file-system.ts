@@ -1,8 +1,8 @@
 /** Identifies the file system of a path, for I/O methods that only some file systems are known to support. */
 import { statfs } from "node:fs/promises";
 
-/** "ext4" includes ext2 and ext3, which report the same type. */
-export type FileSystem = "ext4" | "xfs" | "btrfs" | "f2fs" | "overlayfs" | "other";
+/** "ext4" includes ext2 and ext3, which report the same type. "memory" is tmpfs or ramfs. */
+export type FileSystem = "ext4" | "xfs" | "btrfs" | "f2fs" | "overlayfs" | "memory" | "other";
 
 /** @see statfs(2), `f_type`. */
 const fileSystemsByType = new Map<number, FileSystem>([
@@ -11,6 +11,8 @@ const fileSystemsByType = new Map<number, FileSystem>([
   [0x9123683e, "btrfs"],
   [0xf2f52010, "f2fs"],
   [0x794c7630, "overlayfs"],
+  [0x01021994, "memory"],
+  [0x858458f6, "memory"],
 ]);
 
 /** Resolves to "other" outside Linux, and if `path` cannot be examined. Never rejects. */

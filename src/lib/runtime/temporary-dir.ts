@@ -1,10 +1,12 @@
 /** Temporary directories that can receive a copy of all data. */
+
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
-import { access, constants, statfs } from "node:fs/promises";
+import { access, constants } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fatalSignals } from "./fatal-signals.ts";
+import { fileSystemOf } from "./file-system.ts";
 
 /** Runs `body` in a new private directory whose path starts with `prefix`. It is removed afterwards, and when a signal ends the process. */
 export async function withTemporaryDir<T>(prefix: string, body: (dir: string) => Promise<T>): Promise<T> {
@@ -43,11 +45,7 @@ const isWritable = (dir: string): Promise<boolean> =>
     () => false,
   );
 
-/** TMPFS_MAGIC and RAMFS_MAGIC of Linux's statfs(2). */
-const memoryTypes: readonly number[] = [0x01021994, 0x858458f6];
-
 /** Whether the files in `dir` occupy memory instead of a disk. Always false except on Linux. */
 export async function isInMemory(dir: string): Promise<boolean> {
-  const { type } = await statfs(dir);
-  return process.platform === "linux" && memoryTypes.includes(type >>> 0);
+  return (await fileSystemOf(dir)) === "memory";
 }

@@ -36,10 +36,10 @@ const frameMagicDurable = 0x464c4157;
 const frameMagicUnsynced = 0x664c4157;
 
 /** Whether `head`, the start of a file, has the magic number of a segment. */
-export function hasSegmentMagic(head: Uint8Array): boolean {
-  const view = new DataView(head.buffer, head.byteOffset, head.length);
+export function hasSegmentMagic(head: ArrayBufferView): boolean {
+  const view = new DataView(head.buffer, head.byteOffset, head.byteLength);
   return (
-    head.length >= 8 &&
+    head.byteLength >= 8 &&
     view.getUint32(0, true) === segmentMagicLow &&
     view.getUint32(4, true) === segmentMagicHigh
   );
@@ -101,9 +101,7 @@ export function writeSegmentHeader(view: DataView, header: SegmentHeader): numbe
 /** Parses a segment header. Returns an error message if it is invalid. */
 export function readSegmentHeader(view: DataView): { header: SegmentHeader; checksum: number } | string {
   if (view.byteLength < segmentHeaderBytes) return "truncated segment header";
-  if (view.getUint32(0, true) !== segmentMagicLow || view.getUint32(4, true) !== segmentMagicHigh) {
-    return "invalid segment magic number";
-  }
+  if (!hasSegmentMagic(view)) return "invalid segment magic number";
   // The version has a fixed offset; a later format may move the checksum.
   const version = view.getUint32(8, true);
   const checksum = crc32cOfView(view, 0, 60);
