@@ -218,6 +218,17 @@ describe("an etcd data directory", () => {
     assert.ok(!(await isEtcdMember(join(dir, "member"))));
   });
 
+  it("names only the directories that have etclite's data", { timeout }, async () => {
+    for (const own of ["store.2", join("wal", "etclite")]) {
+      const dir = await etcdDir(`mixed-${own.length}`);
+      const path = join(dir, "member", own);
+      mkdirSync(path);
+
+      const namesPath = ({ message }: Error) => message.includes(`of both etclite (${path}) and etcd`);
+      await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), namesPath);
+    }
+  });
+
   it("does not replace existing etclite data", { timeout }, async () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");

@@ -28,7 +28,7 @@ import {
 } from "./etcd-guard-file.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
 import { checkDiskSpaceForImport } from "./import-space.ts";
-import { etcliteSubdir, memberDirOf, names, resolveDataPaths } from "./layout.ts";
+import { databaseNames, etcliteSubdir, memberDirOf, names, resolveDataPaths } from "./layout.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;
@@ -60,7 +60,9 @@ export async function adoptEtcdDataDir(
   if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
   if (!(await isEtcdMember(member))) return;
 
-  const hasEtcliteData = (await exists(join(stores, names.database))) || (await exists(takeover.log));
+  const databases = databaseNames.map((name) => join(stores, name));
+  const ownDirs = await existing([...databases, takeover.log]);
+  const hasEtcliteData = ownDirs.length > 0;
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
   const from = hasEtcliteData && log === walDir ? { member, wal: walDirIn(member) } : takeover.from;
   if (await isUnused(from)) {
@@ -70,13 +72,22 @@ export async function adoptEtcdDataDir(
   }
 
   if (hasEtcliteData) {
+    const isListed = log === from.wal || ownDirs.includes(log);
+    const hasSeparateWal = !isListed && (await exists(log));
+    if (hasSeparateWal) ownDirs.push(log);
+
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(
-      `${member} contains data of both etclite (${join(stores, names.database)}, ${log}) and etcd ` +
+      `${member} contains data of both etclite (${ownDirs.join(", ")}) and etcd ` +
         `(${databaseIn(member)}, ${from.wal}): move away the data that should not be used`,
     );
   }
   await takeOver(takeover, logger);
+}
+
+async function existing(paths: readonly string[]): Promise<string[]> {
+  const found = await Promise.all(paths.map((path) => exists(path)));
+  return paths.filter((_, at) => found[at]);
 }
 
 async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
