@@ -13,7 +13,6 @@ import { noMember } from "../lib/ids.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { problemOf } from "../lib/problems.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
-import { fixturesDirOf } from "../server/datadir/layout.ts";
 import type { KnownMember } from "../server/known-members.ts";
 import { ServingPeers } from "../server/members/absence.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
@@ -22,6 +21,7 @@ import type { FetchHandler } from "../transport/http.ts";
 import { HttpClient } from "../transport/http1/client.ts";
 import { defaultHttp1Limits } from "../transport/http1/limits.ts";
 import { registerCorruptionMetric } from "./client-handlers.ts";
+import { fixturesDirOf } from "./fixtures-dir.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import { type DialOptions, dialSettingsOf } from "./peer-port.ts";
@@ -91,7 +91,7 @@ export async function serveHalted(
     records: new CallRecords(routes.keys()),
     servesFrom: Promise.resolve(),
   };
-  const tls = await openTls(config, logger, fixturesDirOf(config));
+  const tls = await openTls(config, logger, await fixturesDirOf(config));
   const dialSettings = dialSettingsOf({
     ...member,
     tls: tls.peer,

@@ -6,8 +6,8 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { problemOf } from "../lib/problems.ts";
-import { fixturesDirOf } from "../server/datadir/layout.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { fixturesDirOf } from "./fixtures-dir.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { isSecure, openTls } from "./tls.ts";
 import { registerProblemMetric } from "./watch-problems.ts";
@@ -28,7 +28,7 @@ export async function openStartupProbes(
   { metrics, dependency }: Pick<HealthSource, "dependency"> & { readonly metrics?: Metrics } = {},
 ): Promise<Pick<Ports, "stop">> {
   const usesTls = config.listenMetricsUrls.some(isSecure);
-  const fixturesDir = fixturesDirOf(config);
+  const fixturesDir = await fixturesDirOf(config);
   const tls = usesTls ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const exposed = metrics ? new Metrics().include(metrics) : new Metrics();
   registerProblemMetric(exposed, () => [problemOf({ kind: "no-response", text: "has not started" })]);

@@ -24,11 +24,12 @@ import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import type { SupervisedTask } from "../../replication/raft/auto/supervise.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
-import { fixturesDirOf, memberDirOf, names } from "../../server/datadir/layout.ts";
+import { memberDirOf, names } from "../../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { membersFileOf, recordsMembers } from "../../server/known-members.ts";
 import { initialClusterOf } from "../discover.ts";
+import { fixturesDirOf } from "../fixtures-dir.ts";
 import { localAddressOf } from "../local-address.ts";
 import { peerHostCheck } from "../peer-hosts.ts";
 import { finderOf } from "../peer-port.ts";
@@ -113,7 +114,7 @@ function networkHostOf({ config, logger, signal, isTargetEmpty, isUnlisted }: Au
 
 async function discover(config: Config, logger: Logger): ReturnType<AutoHost<unknown, unknown>["discover"]> {
   const urlsByName = hrefs(await initialClusterOf(config, logger));
-  const tls = await openPeerTls(config, logger, fixturesDirOf(config));
+  const tls = await openPeerTls(config, logger, await fixturesDirOf(config));
   const client = finderOf({ config, logger, tls, localAddress: localAddressOf(config, logger) });
   const joinExisting = async (peerUrls: readonly string[]) => {
     const { id, localId, members } = await joinCluster({
@@ -163,7 +164,7 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
       exchange.sendError(503, "this member has not joined a cluster yet");
     },
   });
-  const tls = await openPeerTls(config, logger, fixturesDirOf(config));
+  const tls = await openPeerTls(config, logger, await fixturesDirOf(config));
   await server.listenAll(
     config.listenPeerUrls.map(({ href }) => href),
     tls,

@@ -92,8 +92,6 @@ export type Operation = keyof typeof stagingNames;
 export const stagingDirOf = (dataDir: string, operation: Operation): string =>
   join(dataDir, stagingNames[operation]);
 export const memberDirOf = (dataDir: string): string => join(dataDir, "member");
-export const fixturesDirOf = ({ dataDir }: Pick<Config, "dataDir">): string =>
-  join(resolve(dataDir), names.fixtures);
 
 export const dirsOf = ({ dataDir, walDir }: Pick<Config, "dataDir" | "walDir">): MemberDirs => ({
   dataDir: resolve(dataDir),

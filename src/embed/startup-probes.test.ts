@@ -1,0 +1,20 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { it } from "node:test";
+import { configFromObject } from "../config/from-object.ts";
+import { silentLogger } from "../lib/logger.ts";
+import { openStartupProbes } from "./startup-probes.ts";
+
+it("opens probes with auto TLS without a writable data directory if the data is in memory", async () => {
+  // No directory can be created below a file, not even by root.
+  const settings = {
+    dataDir: join(import.meta.filename, "data"),
+    autoTls: true,
+    listenMetricsUrls: "https://127.0.0.1:0",
+  };
+  await assert.rejects(openStartupProbes(configFromObject(settings), silentLogger), /self-signed certs/);
+
+  const inMemory = configFromObject({ ...settings, storageBackend: "memory" });
+  const probes = await openStartupProbes(inMemory, silentLogger);
+  await probes.stop(0);
+});
