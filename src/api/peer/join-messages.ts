@@ -2,7 +2,6 @@
 
 import type { Member as MemberMessage } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { fromBinary, toBinary } from "../../codec/messages.ts";
-import { EarlierFormatError } from "../../lib/earlier-format-error.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { BootstrapStatus, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
 import type { Member } from "../../state/membership/member.ts";
@@ -51,7 +50,7 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
   const { unjoined, joined, tokenDigest, ...message } = fromBinary("BootstrapStatus", bytes);
   // Treated as another cluster's member, it would be ignored, and this member could bootstrap beside it.
-  if (tokenDigest === "") throw new EarlierFormatError("the peer's status", "as a new cluster");
+  if (tokenDigest === "") throw new Error("the peer's status has no digest of its cluster token");
 
   const initial = message.decision.map(({ name, nonce, peerUrls }) => ({ name, nonce, peerUrls }));
   const header = { tokenDigest, decision: initial.length === 0 ? undefined : initial };

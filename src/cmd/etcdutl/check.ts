@@ -2,7 +2,6 @@
 
 import type { Config } from "../../config/config.ts";
 import { configFromObject } from "../../config/from-object.ts";
-import { EarlierFormatError } from "../../lib/earlier-format-error.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
 import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
 import { type DirReport, inspectDir } from "../../server/datadir/inspect.ts";
@@ -23,7 +22,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     const dirs = { dataDir: config.dataDir, walDir: config.walDir || undefined };
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, flags.durationMs("timeout")).catch(
       async (error) => {
-        if (error instanceof DirInUseError || error instanceof EarlierFormatError) throw error;
+        if (error instanceof DirInUseError) throw error;
         const start = await describeStart(await takeInventory(dirs), config);
         output.out(format === "json" ? `${JSON.stringify({ start })}\n` : `${startLine(start)}\n`);
         throw error;

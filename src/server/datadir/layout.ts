@@ -64,8 +64,6 @@ export const names = {
     keyof typeof layout,
     string
   >),
-  /** The WAL directory of builds before the first release. It stays in use where it exists. */
-  earlierWal: "log",
   fixtures: "fixtures",
   rootPassword: "root-password",
 };
@@ -132,7 +130,7 @@ export function kindOf(parents: Parents, dir: string, name: string): EntryKind {
 /** Returns etclite's subdirectory inside one of etcd's directories. */
 export const etcliteSubdir = (dir: string): string => join(dir, "etclite");
 
-/** `walDir` is the value of `--wal-dir`, if set. */
+/** `walDir` is the value of `--wal-dir`, if set. @throws Error with a remedy if the WAL is in `member/log`. */
 export async function resolveDataPaths(dataDir: string, walDir: string | undefined): Promise<DataPaths> {
   const member = memberDirOf(dataDir);
   return { stores: await resolveStoresDir(member), log: await resolveWalDir(member, walDir) };
@@ -154,9 +152,20 @@ async function resolveWalDir(member: string, walDir: string | undefined): Promis
   if (await exists(etcliteSubdir(dir))) return etcliteSubdir(dir);
   if (walDir !== undefined) return walDir;
 
-  const earlierDir = join(member, names.earlierWal);
-  if (await exists(earlierDir)) return earlierDir;
-  return (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
+  const resolved = (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
+  await rejectFormerWalDir(member, resolved);
+  return resolved;
+}
+
+/** Overlooking such a WAL would count as its loss, and a recovery would drop the writes that only it has. */
+async function rejectFormerWalDir(member: string, expected: string): Promise<void> {
+  const former = join(member, "log");
+  const files = await readdir(former).catch((): string[] => []);
+  if (!files.some((name) => parseSegmentName(name) !== undefined)) return;
+
+  throw new Error(
+    `${former} contains a WAL, which this version expects in ${expected}: move its files there`,
+  );
 }
 
 /** Whether `dir` has segments, and no sign that etclite wrote them. Both servers give their segments the same names. */

@@ -22,7 +22,6 @@ import { openBackend } from "../../storage/backend/open.ts";
 import { MemoryWal } from "../../storage/wal/memory-wal.ts";
 import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
-import { checkFormat } from "./check-format.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { rejectLoneGuard, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
@@ -267,7 +266,6 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   };
 
   try {
-    await checkFormat(await takeInventory(dirs));
     await reviewForcedMarker(member, config, logger);
 
     for (;;) {

@@ -6,7 +6,6 @@ import { DirInUseError, type DirLock, lockDir } from "../../lib/runtime/dir-lock
 import { exists } from "../../lib/runtime/exists.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { checkFormat } from "./check-format.ts";
 import { isEtcdMember } from "./etcd-guard-file.ts";
 import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
 import { memberDirOf, names } from "./layout.ts";
@@ -29,7 +28,6 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
   const dir = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
-    await checkFormat(await takeInventory({ dataDir, walDir: undefined }));
     const backend = await openBackend({ kind: "sqlite", dir });
     return {
       backend,
@@ -65,7 +63,6 @@ export async function lockStopped(
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
     const found = await takeInventory({ dataDir, walDir });
-    await checkFormat(found);
     const walLock = (await exists(found.log))
       ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs)
       : undefined;

@@ -10,7 +10,7 @@ it("keeps the lost position, and rejects a marker without a checksum", async () 
   try {
     const text = '{"clusterId":"a","memberId":"b","lostPosition":{"revision":7,"term":3}}\n';
     await writeFile(join(dir, "shared-log.json"), text);
-    await assert.rejects(readMarker(dir), /from an earlier build: remove the data directory/);
+    await assert.rejects(readMarker(dir), /has an unknown format: remove the data directory/);
 
     const marker = { clusterId: 10n, memberId: 11n, lostPosition: { revision: 7, term: 3 } };
     await writeMarker(dir, marker as SharedLogMarker);

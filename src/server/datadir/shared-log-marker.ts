@@ -44,7 +44,7 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
   const { value, isCorrupt } = await readState<Stored>(nodeDisk, path);
   if (isCorrupt)
     throw new Error(
-      `${path} is corrupt or from an earlier build: remove the data directory, which is only a cache`,
+      `${path} is corrupt or has an unknown format: remove the data directory, which is only a cache`,
     );
   return (
     value && {

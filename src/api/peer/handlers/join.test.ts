@@ -39,9 +39,9 @@ const status: Joined = {
   caller: { isRemoved: false, isConnected: true, matchIndex: (2 ** 40) as RaftIndex },
 };
 
-it("rejects the status of an earlier build, which has no token digest", () => {
+it("rejects a status without a token digest", () => {
   const bytes = encodeStatus({ ...status, tokenDigest: "" });
-  assert.throws(() => decodeStatus(bytes), /earlier etclite build.*snapshot save/);
+  assert.throws(() => decodeStatus(bytes), /no digest of its cluster token/);
 });
 
 describe("a member that starts with --initial-cluster-state auto", () => {

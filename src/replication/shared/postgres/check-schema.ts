@@ -1,6 +1,5 @@
 /** Determines what a schema holds and whether the user may use it, without changing anything. */
 
-import { EarlierFormatError } from "../../../lib/earlier-format-error.ts";
 import { permanent, transient } from "./failures.ts";
 import type { Query } from "./primary-connection.ts";
 import { describeSchema, format, primaryKeys, schemaStatements } from "./statements.ts";
@@ -45,13 +44,10 @@ export async function checkSchema(
 
   const { rows } = await query<{ format: number }>(schemaStatements(schema).readFormat);
   const stored = rows[0]?.format;
-  if (stored !== undefined && stored > format) {
+  if (stored !== undefined && stored !== format) {
     throw unusable(
-      `the log has format ${stored}, but this version supports only format ${format}; upgrade etclite`,
+      `the log has format ${stored}, but this version supports only format ${format}; use the version of etclite that wrote it`,
     );
-  }
-  if (stored !== undefined && stored < format) {
-    throw unusable(new EarlierFormatError("the log", "into an empty schema").message);
   }
 
   // pg_restore creates the keys last, so they also show that all rows have been loaded.

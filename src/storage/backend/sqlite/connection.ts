@@ -49,6 +49,9 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   try {
     const pragma = (text: string) => pragmaValue(db, text);
     pragma(`busy_timeout = ${options.busyTimeoutMs ?? 10_000}`);
+    // The pragmas below write to the file.
+    if (!isNew) rejectUnknownFormat(db, file);
+
     // These two pragmas take effect only in an empty file.
     pragma(`page_size = ${options.pageSize}`);
     pragma("auto_vacuum = INCREMENTAL");
@@ -201,20 +204,24 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("COMMIT");
 }
 
+/** Another version's database may be intact, so this is not reported as corruption, which a recovery would repair or replace. */
+function rejectUnknownFormat(db: SqliteDatabase, file: string): void {
+  const isEtclite = pragmaValue(db, "application_id") === applicationId;
+  const version = Number(pragmaValue(db, "user_version"));
+  if (!isEtclite || version === schemaVersion) return;
+
+  const problem = `unsupported database format ${version}; expected format ${schemaVersion}`;
+  throw new BackendIoError(file, `${problem}: use the version of etclite that wrote it`, false);
+}
+
 /** Throws unless this is an etclite database of a supported format, with the expected schema. */
 export function verify(db: SqliteDatabase, file: string): void {
   const id = pragmaValue(db, "application_id");
-  const version = Number(pragmaValue(db, "user_version"));
   if (id !== applicationId) {
     throw new BackendCorruptError(file, "application_id", `the file belongs to another application (${id})`);
   }
-  if (version !== schemaVersion) {
-    throw new BackendIoError(
-      file,
-      `unsupported database format ${version}; expected format ${schemaVersion}`,
-      false,
-    );
-  }
+  rejectUnknownFormat(db, file);
+
   // Compare names too: SQLite ignores their case, so it would not notice such corruption.
   const select = "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql IS NOT NULL";
   const found = db.prepare<SchemaRow>(select).all();

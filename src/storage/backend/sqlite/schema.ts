@@ -24,7 +24,6 @@
 export const applicationId = 0x6574636c;
 /** PRAGMA user_version. Any other format is rejected. */
 export const schemaVersion = 7;
-export const isEarlierFormat = (version: number): boolean => version > 0 && version < schemaVersion;
 export const fileName = "store.db";
 
 /** Smaller values stay in their row. SQLite fits at most one value of this size into a page. */

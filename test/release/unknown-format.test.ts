@@ -1,0 +1,120 @@
+/** Data in a format or layout that this version does not know is rejected, and never repaired or replaced. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { eventually } from "../framework/report.ts";
+import { keysOf, Site, utl } from "../integration/recovery/site.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const limits = { timeout: 120_000 };
+const rejection = /format of an earlier etclite build.*snapshot save.*snapshot restore/;
+
+function filesIn(dir: string): Record<string, string> {
+  const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  const paths = files.map(({ parentPath, name }) => join(parentPath, name));
+  return Object.fromEntries(paths.map((path) => [path, readFileSync(path, "base64")]));
+}
+
+const uses: Record<string, (site: Site) => Promise<unknown>> = {
+  "a member that would recover from its backup": (site) => site.start({ recovery: "automatic" }),
+  "a forced start": (site) => site.start({ forceNewCluster: true }),
+  "utl check": ({ dataDir }) => utl("check", "--data-dir", dataDir),
+  "utl repair": ({ dataDir }) => utl("repair", "--data-dir", dataDir),
+  "utl defrag": ({ dataDir }) => utl("defrag", "--data-dir", dataDir),
+};
+
+/** Writes SQLite's `user_version`, and returns the previous one. */
+function setFormat({ dataDir }: Site, format: number): number {
+  const file = join(dataDir, "member", "store", "store.db");
+  const bytes = readFileSync(file);
+  const previous = bytes.readUInt32BE(60);
+  bytes.writeUInt32BE(format, 60);
+  writeFileSync(file, bytes);
+  return previous;
+}
+
+/** Opening a database creates SQLite's temporary files. */
+const dataIn = ({ dir }: Site) =>
+  Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$/.test(path));
+
+async function assertAllRejected(site: Site, expected: RegExp): Promise<void> {
+  const before = dataIn(site);
+  for (const [name, use] of Object.entries(uses)) {
+    await assert.rejects(use(site), expected, name);
+    assert.deepEqual(dataIn(site), before, name);
+  }
+}
+
+describe("a data directory", () => {
+  it("is rejected if its database has a lower or a higher format", limits, async () => {
+    const site = new Site(root);
+    await site.write(["kept"]);
+    const current = setFormat(site, 0);
+
+    for (const format of [current - 1, current + 1]) {
+      setFormat(site, format);
+      await assertAllRejected(site, /unsupported database format.*use the version of etclite that wrote it/);
+    }
+
+    setFormat(site, current);
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["kept"]);
+  });
+
+  it("is rejected until a WAL in member/log is moved, with or without a database", limits, async () => {
+    const site = new Site(root);
+    await site.write(["kept"]);
+    const inMember = (name: string) => join(site.dataDir, "member", name);
+    const remedy = /log contains a WAL, which this version expects in .*wal: move/;
+
+    renameSync(inMember("wal"), inMember("log"));
+    await assertAllRejected(site, remedy);
+
+    renameSync(inMember("store"), join(site.dir, "store"));
+    await assert.rejects(site.start({ recovery: "automatic" }), remedy);
+    renameSync(join(site.dir, "store"), inMember("store"));
+
+    renameSync(inMember("log"), inMember("wal"));
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["kept"]);
+  });
+});
+
+describe("a backup of an earlier build", () => {
+  async function siteWithEarlierBackup(): Promise<Site> {
+    const site = new Site(root);
+    await site.write(["old"]);
+    for (const path of Object.keys(filesIn(site.backupTo))) {
+      if (!path.endsWith("timeline.json")) continue;
+      writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), version: 1 }));
+    }
+    return site;
+  }
+
+  it("is not restored, by an empty member or by an operator", limits, async () => {
+    const site = await siteWithEarlierBackup();
+    rmSync(site.dataDir, { recursive: true });
+    const before = filesIn(site.backupTo);
+
+    await assert.rejects(site.start(), rejection);
+    await assert.rejects(utl("restore", "--from", site.backupTo, "--data-dir", site.dataDir), rejection);
+    assert.deepEqual(filesIn(site.backupTo), before);
+  });
+
+  it("is not continued by a member, which serves and logs the way out", limits, async () => {
+    const site = await siteWithEarlierBackup();
+    const before = filesIn(site.backupTo);
+    const lines: string[] = [];
+
+    await using etcd = await site.start({ onLog: (line) => lines.push(line) });
+    await etcd.client.kv.put("new", "1");
+    const isFromWriter = (line: string) => line.includes("failed to back up") && rejection.test(line);
+    await eventually("the writer has failed", async () => lines.some(isFromWriter));
+    assert.deepEqual(await keysOf(etcd), ["new", "old"]);
+    assert.deepEqual(filesIn(site.backupTo), before);
+  });
+});
