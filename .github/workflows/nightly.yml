@@ -136,6 +136,6 @@ jobs:
           sudo ln --symbolic "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
       - run: npm run compile
       - if: matrix.release
-        run: npm run release -- --target linux-amd64 --unproved
+        run: npm run release -- --target linux-amd64
       # Several suites need root to create network namespaces, mount file systems or run containers.
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- ${{ matrix.suite }}

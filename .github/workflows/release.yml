@@ -63,13 +63,10 @@ jobs:
           path: dist/native
           if-no-files-found: error
 
-  release:
+  candidate:
     needs: [ci, native]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    environment: release
-    permissions:
-      contents: write
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
@@ -84,16 +81,94 @@ jobs:
           cache: false
       - name: Check that the tag matches package.json
         run: test "$GITHUB_REF_NAME" = "v$(jq --raw-output .version package.json)"
-      - name: Install dependencies before the signing key is available
-        run: |
-          node scripts/ensure.mjs
+      - run: |
           sudo apt-get update
           sudo apt-get install --yes debootstrap debian-archive-keyring skopeo docker-registry docker-compose podman
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           pattern: linux-*
           path: dist/native
-      - name: Build twice, compare and sign
+      - name: Build twice and compare
+        run: npm run release -- --native dist/native --check
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: candidate
+          path: dist/release
+          if-no-files-found: error
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- deb
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- image
+      - run: npm run compile -- --no-aot # a suite does not start without dist/etclite
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- docker --image dist/release/*-image-linux-amd64.tar
+
+  # The suites run many third-party tools as root, so this job has no access to the key, and passes on only its report.
+  prove:
+    needs: candidate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          fetch-depth: 0 # the upgrade suite builds a released version from the history
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
+        with:
+          go-version: stable
+          cache: false
+      - name: Install what the suites require
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes conntrack containernetworking-plugins debian-archive-keyring debootstrap docker-compose \
+            fuse3 haproxy libfaketime libprotobuf-dev podman postgresql protobuf-compiler strace systemd-container
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
+          sudo ln --symbolic "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
+          node scripts/ensure.mjs
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: candidate
+          path: dist/release
+      - run: sudo --preserve-env env "PATH=$PATH" npm run prove
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: proof
+          path: dist/release/PROOF.*
+          if-no-files-found: error
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        if: failure()
+        with:
+          name: proof-logs-${{ github.run_attempt }}
+          path: .scratch/prove
+          include-hidden-files: true
+
+  release:
+    needs: prove
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - name: Install dependencies before the signing key is available
+        run: node scripts/ensure.mjs
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: candidate
+          path: dist/release
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: proof
+          path: dist/release
+      - name: Check the report against the binaries, and sign
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
           ETCLITE_SIGNING_KEY: ${{ runner.temp }}/signing-key
@@ -101,11 +176,7 @@ jobs:
           trap 'rm -f "$ETCLITE_SIGNING_KEY"' EXIT
           (umask 077 && printf '%s\n' "${SIGNING_KEY:?set the SIGNING_KEY secret}" >"$ETCLITE_SIGNING_KEY")
           unset SIGNING_KEY
-          npm run release -- --native dist/native --check
-      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- deb
-      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- image
-      - run: npm run compile -- --no-aot # a suite does not start without dist/etclite
-      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- docker --image dist/release/*-image-linux-amd64.tar
+          npm run release -- --finish
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -17,7 +17,7 @@ export const notesOf = (
   version: string,
   key: SigningKey | undefined,
   archives: readonly Archive[],
-  isUnproved = false,
+  isCandidate = false,
 ): string =>
   releaseNotes({
     version,
@@ -25,7 +25,7 @@ export const notesOf = (
     upgrading: text("docs/operations/upgrading.md"),
     key,
     archives,
-    isUnproved,
+    isCandidate,
   });
 
 /** Must be called after all other files are in `dir`. */

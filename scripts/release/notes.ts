@@ -17,8 +17,8 @@ export interface NotesSources {
   /** Undefined if the release is not signed. */
   readonly key: SigningKey | undefined;
   readonly archives: readonly Archive[];
-  /** Whether the build skipped the release gate. */
-  readonly isUnproved: boolean;
+  /** Whether the proof has yet to pass on the binaries. */
+  readonly isCandidate: boolean;
 }
 
 /** @throws Error if either document does not cover the version. */
@@ -28,12 +28,12 @@ export function releaseNotes({
   upgrading,
   key,
   archives,
-  isUnproved,
+  isCandidate,
 }: NotesSources): string {
   const [fromEtclite, fromEtcd, back] = upgradeRow(upgrading, version);
   const { heading, changes } = sectionOf(changelog, version);
   return `# etclite ${heading}
-${isUnproved ? unproved : ""}
+${isCandidate ? candidate : ""}
 ## Verifying the download
 
 ${key ? signed(key) : unsigned}
@@ -49,6 +49,8 @@ ${archives.map(({ name, isAot }) => `| \`${name}\` | ${isAot ? "AOT" : "JIT"} |`
 An AOT build is compiled to machine code ahead of time. It needs less CPU time, but its compiler is experimental; see \`SECURITY.md\`. A JIT
 build compiles the same code at run time. Debian packages and container images contain the binary of the \`linux-amd64\` or \`linux-arm64\`
 archive. \`etclite --version\` reports the build.
+
+\`PROOF.md\` has the test results, and the SHA-256 of the binaries that were tested. The table in an archive's documentation is older.
 
 ## Upgrading
 
@@ -72,8 +74,8 @@ ${changes}
 `;
 }
 
-const unproved = `
-**This is a test build, not a release.** It was built with \`--unproved\`, so the test results in its documentation may describe other code.
+const candidate = `
+**This is a candidate, not a release.** \`npm run prove\` has not passed on it yet.
 `;
 
 const sumsCommand = `sha256sum --check --ignore-missing ${sumsName}`;

@@ -6,10 +6,8 @@
  * The host's platform gets machine code if that is the default of `npm run compile`, and so does linux-arm64, under QEMU. With `--native DIR`,
  * the platforms that have a native builder get the binaries in DIR instead, which `--check` does not rebuild. Every platform gets the JIT build.
  *
- * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
- * signed if ETCLITE_SIGNING_KEY is set.
- *
- * The build fails unless `npm run prove -- --check` passes in a clean work tree. `--unproved` builds unsigned artifacts anyway, for tests.
+ * The result is a candidate: its notes say so, and it is not signed. After `npm run prove` has passed on it, `--finish` builds nothing, but
+ * replaces the notes and SHA256SUMS, which covers all files, and signs that if ETCLITE_SIGNING_KEY is set.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -17,6 +15,7 @@ import {
   copyFileSync,
   cpSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -37,7 +36,7 @@ import { buildPackages } from "./packages.ts";
 import { releaseDir, root } from "./paths.ts";
 import { keyVariable, signingKey } from "./sign.ts";
 import { sha256 } from "./sums.ts";
-import { type Archive, archivesOf, chosenTargets, type Target } from "./targets.ts";
+import { type Archive, archivesOf, chosenTargets, type Target, targets } from "./targets.ts";
 import { currentVersion, hasUncommittedChanges } from "./version.ts";
 
 const { values } = parseArgs({
@@ -45,24 +44,32 @@ const { values } = parseArgs({
     target: { type: "string", multiple: true, default: [] },
     native: { type: "string" },
     check: { type: "boolean", default: false },
-    unproved: { type: "boolean", default: false },
+    finish: { type: "boolean", default: false },
   },
 });
 
 const version = currentVersion();
+if (values.finish) {
+  finishCandidate();
+  process.exit(0);
+}
+
+// The build reads the work tree, but the artifacts name the commit.
+if (hasUncommittedChanges()) {
+  console.error("a candidate must match its commit; commit or remove the changes that git status lists");
+  process.exit(1);
+}
+
 const hasAot = (target: Target): boolean =>
   values.native === undefined
     ? aotTargets.includes(target.bun) && canCompileAot(target.bun)
     : nativeTargets.includes(target.name);
 const archives = chosenTargets(values.target).flatMap((target) => archivesOf(target, hasAot(target)));
-// Do this first, so that a missing emulator, a bad key or missing notes fail before the long compilation.
+// Do this first, so that a missing emulator or missing notes fail before the long compilation.
 const isEmulated = ({ target, isAot }: Archive) =>
   isAot && values.native === undefined && target.bun !== hostTarget;
 if (archives.some(isEmulated)) await arm64Bun();
-const key = signingKey(process.env);
-const isUnproved = values.unproved && key === undefined;
-const notes = notesOf(version.name, key, archives, isUnproved);
-if (!isUnproved) requireProof();
+const notes = notesOf(version.name, undefined, archives, true);
 const shippedFiles = shippedDirs.flatMap(filesOf);
 
 interface Artifact {
@@ -73,14 +80,29 @@ interface Artifact {
   readonly binaryBytes?: number;
 }
 
-function requireProof(): void {
+/** Turns the candidate in the output directory into a release. Exits unless the report of the proof allows that. */
+function finishCandidate(): void {
+  const key = signingKey(process.env);
   const check = ["test/robustness/prove/run.ts", "--check"];
-  // The check and the build read the work tree, but the artifacts name the commit.
-  if (hasUncommittedChanges())
-    console.error("a release must match its commit; commit or remove the changes that git status lists");
-  else if (spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" }).status === 0) return;
-  console.error(`to build artifacts for tests instead, pass --unproved and leave ${keyVariable} unset`);
-  process.exit(1);
+  const { status } = spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" });
+  if (status !== 0) process.exit(1);
+
+  const files = readdirSync(releaseDir);
+  const isBuilt = (archive: Archive) => files.includes(fileNameOf(archive));
+  const built = targets.flatMap((target) => {
+    const hasJitArchive = archivesOf(target, true).every(isBuilt);
+    return archivesOf(target, hasJitArchive).filter(isBuilt);
+  });
+  if (built.length === 0) throw new Error(`${releaseDir} has no archive of version ${version.name}`);
+
+  finishRelease(releaseDir, notesOf(version.name, key, built), key);
+  console.log(
+    key ? `signed with ${key.fingerprint}` : `NOT SIGNED: set ${keyVariable} to the path of an SSH key`,
+  );
+}
+
+function fileNameOf({ name, target }: Archive): string {
+  return `etclite-v${version.name}-${name}.${target.archive}`;
 }
 
 /** Lists the files under `dir` that git tracks. */
@@ -153,7 +175,7 @@ async function buildArchive(archive: Archive, into: string): Promise<Artifact> {
     cpSync(join(root, "deploy/launchd/io.etclite.server.plist"), join(dir, "io.etclite.server.plist"));
   writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), licences(components));
   writeFileSync(join(dir, "sbom.cdx.json"), billOfMaterials(version, archive.name, components));
-  const file = `${name}.${target.archive}`;
+  const file = fileNameOf(archive);
   if (target.archive === "zip") writeZip(join(into, file), into, name, version.date);
   else await writeTarGz(join(into, file), into, name, version.date);
   const binaryBytes = readFileSync(binary).length;
@@ -175,7 +197,7 @@ async function buildAll(into: string): Promise<Artifact[]> {
   return artifacts;
 }
 
-/** Builds again, and exits before anything is signed if an artifact differs. */
+/** Builds again, and exits if an artifact differs. */
 async function requireReproducible(artifacts: readonly Artifact[]): Promise<void> {
   const second = join(releaseDir, "second");
   const again = await buildAll(second);
@@ -188,15 +210,12 @@ async function requireReproducible(artifacts: readonly Artifact[]): Promise<void
   console.log(`reproducible: both builds of ${artifacts.length} artifacts are identical`);
 }
 
-if (hasUncommittedChanges()) console.log("note: the work tree has uncommitted changes");
 const artifacts = await buildAll(releaseDir);
 if (values.check) await requireReproducible(artifacts);
-finishRelease(releaseDir, notes, key);
+finishRelease(releaseDir, notes, undefined);
 const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`.padStart(10);
 for (const { file, bytes, binaryBytes } of artifacts)
   console.log(
     `${file.padEnd(50)}${mib(bytes)}${binaryBytes === undefined ? "" : `, binary ${mib(binaryBytes)}`}`,
   );
-console.log(
-  key ? `signed with ${key.fingerprint}` : `NOT SIGNED: set ${keyVariable} to the path of an SSH key`,
-);
+console.log("this is a candidate: run npm run prove, and then npm run release -- --finish");

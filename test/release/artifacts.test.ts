@@ -91,9 +91,9 @@ describe("a release", () => {
     }
   });
 
-  it("states in its notes that it skipped the release gate", () => {
-    assert.match(notesOf(packageJson.version, undefined, [], true), /test build, not a release/);
-    assert.doesNotMatch(notesOf(packageJson.version, undefined, []), /test build/);
+  it("states in its notes that it is only a candidate", () => {
+    assert.match(notesOf(packageJson.version, undefined, [], true), /candidate, not a release/);
+    assert.doesNotMatch(notesOf(packageJson.version, undefined, []), /not a release/);
   });
 
   it("has the status and the changes of its own version in its notes", () => {
@@ -103,7 +103,7 @@ describe("a release", () => {
       upgrading: "| 0.2.0 | 0.1 | 3.7 | 0.1 |",
       key: undefined,
       archives: [],
-      isUnproved: false,
+      isCandidate: false,
     });
     assert.match(notes, /^# etclite 0\.2\.0 \(unreleased\)\n[\s\S]*\n- New\.\n$/);
   });

@@ -1,4 +1,4 @@
-/** The guarantees in docs/reference/reliability.md. Together, their commands must take about an hour on two cores. */
+/** The guarantees in docs/reference/reliability.md. Each command must end within an hour on two cores. */
 
 export interface Guarantee {
   /** Unique. */
@@ -12,24 +12,30 @@ export interface Guarantee {
   readonly pattern: RegExp;
   readonly summary: string;
   /**
-   * By default, one command runs per core. A `background` command has a low priority and uses the CPU time that those leave.
-   * The others assert on latency and run afterwards: the `light` ones mostly wait, and run together.
+   * What the command tests. By default that is the candidate's binary, which it receives as `--server`. Simulations, model checkers and
+   * unit tests run the "source" of the work tree. A suite that injects bugs compiles a "patched source", but takes `--server` too.
    */
-  readonly schedule?: "background" | "light" | "alone";
+  readonly subject?: "binary" | "JIT binary" | "source" | "patched source";
+  /**
+   * By default, one command runs per core, and the `long` ones start first. A `background` command has a low priority and uses the CPU
+   * time that those leave. The others assert on latency and run afterwards: the `light` ones mostly wait, and run together.
+   */
+  readonly schedule?: "long" | "background" | "light" | "alone";
 }
 
 const suite = (args: string): string => `npm run suite -- ${args}`;
 
-/** Where `npm run prove` puts the JIT build, which platforms without machine code get. */
-export const jitBinary = "dist/etclite-jit";
-
-const tests = { pattern: /^ *(\d+) pass$/m, summary: "$1 tests passed" } as const;
+const tests = { pattern: /^ *(\d+) pass$/m, summary: "$1 tests passed", subject: "source" } as const;
 const checks = (what: string) => ({ pattern: /^(\d+) passed, 0 failed$/m, summary: `$1 ${what} passed` });
 const linearizable = {
   pattern: /^linearizable: (\d+) calls[\s\S]*^porcupine accepts \d+.*\nporcupine rejects \d+/m,
   summary: "$1 calls under faults were linearizable",
 } as const;
-const simulated = { pattern: /^seeds from \d+: (\d+), failed 0/m, summary: "$1 simulated clusters passed" };
+const simulated = {
+  pattern: /^seeds from \d+: (\d+), failed 0/m,
+  summary: "$1 simulated clusters passed",
+  subject: "source",
+} as const;
 
 function onKubernetes(mode: string, flag: string, faults: string): Guarantee[] {
   const describedOnce = (method: string) => (mode === "Raft" ? method : "As for Raft.");
@@ -66,6 +72,31 @@ const ofDefaultBuild: readonly Guarantee[] = [
     pattern: /^\d+ seeds, (\d+) calls/m,
     summary: "$1 random calls matched etcd",
   },
+  {
+    title: "Compatibility at the thresholds",
+    statement: "That also holds where the storage format changes its method.",
+    method:
+      "Both servers get long keys and deletions of thousands of keys, during kills, backups and snapshot installs.",
+    command: suite("differential --only thresholds --minutes 1"),
+    pattern: /^\d+ seeds, (\d+) calls/m,
+    summary: "$1 calls matched etcd",
+  },
+  {
+    title: "Containers",
+    statement: "Setups that work with etcd's image work with etclite's.",
+    method: "The same scenarios run on both images, under Docker, Compose, Swarm, Podman and Testcontainers.",
+    command: suite("docker"),
+    ...checks("checks"),
+    schedule: "long",
+  },
+  {
+    title: "Helm chart",
+    statement: "A release survives the loss of a Pod or a volume, scaling, an upgrade and a restore.",
+    method: "The chart runs on a real Kubernetes node, while a client writes through the Service.",
+    command: suite("kubelet"),
+    ...checks("checks"),
+    schedule: "long",
+  },
   ...onKubernetes("Raft", "", "cluster"),
   ...onKubernetes("shared log", "--shared-log ", "cluster"),
   ...onKubernetes("witness", "--witness ", "pair"),
@@ -94,6 +125,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
     command: suite("power-cut"),
     pattern: /^(\d+) power cuts on (\d+) file systems under Linux (\d+)\.(\d+)\S* lost nothing$/m,
     summary: "$1 power cuts on $2 file systems lost no acknowledged write under Linux $3.$4",
+    schedule: "long",
   },
   {
     title: "Durability on Linux, removed syncs",
@@ -101,6 +133,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
     method: "Each sync that one of those file systems is known to need is removed in turn.",
     command: suite("power-cut --bugs"),
     ...checks("checks"),
+    subject: "patched source",
   },
   {
     title: "Integrity",
@@ -128,6 +161,26 @@ const ofDefaultBuild: readonly Guarantee[] = [
     ...tests,
   },
   {
+    title: "Availability",
+    statement:
+      "Clients fail no more often than with etcd, apart from [the documented cases](../operations/troubleshooting.md#redirected-clients).",
+    method:
+      "Six of the suite's faults are applied to both servers, and the errors of each client library are compared.",
+    command: suite(
+      "availability --only full-disk,catching-up,restart-without-peers,partition,frozen,rolling-restart",
+    ),
+    ...checks("faults"),
+    schedule: "alone",
+  },
+  {
+    title: "Redirection",
+    statement: "A write is not applied twice when its client is sent to another member.",
+    method: "Members move in and out of sick states under load, and Porcupine verifies the calls.",
+    command: suite("availability --only churn --cycles 2"),
+    pattern: /^PASS churn/m,
+    summary: "No write was applied twice, and no event was missed",
+  },
+  {
     title: "Transactions",
     statement: "Multi-key transactions are strictly serializable.",
     method:
@@ -144,6 +197,8 @@ const ofDefaultBuild: readonly Guarantee[] = [
     command: suite("tla --traces 50"),
     pattern: /^PASS (\d+) of \d+ traces are allowed/m,
     summary: "etcd's TLA+ specification accepted $1 traces",
+    subject: "source",
+    schedule: "long",
   },
   {
     title: "Leases",
@@ -152,6 +207,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
     command: suite("sim --minutes 1"),
     pattern: /^seeds from \d+: (\d+), [\s\S]*leaseExpiries (\d+)/m,
     summary: "$2 leases expired in $1 clusters, none early",
+    subject: "source",
   },
   {
     title: "Locks",
@@ -208,6 +264,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
       "Every row of [the failure table](../operations/witness.md) is executed, with the witness in etcd.",
     command: suite("witness --only etcd"),
     ...checks("checks"),
+    schedule: "long",
   },
   {
     title: "Witness, simulated",
@@ -254,6 +311,14 @@ const ofDefaultBuild: readonly Guarantee[] = [
     method: "Their commands run with each host in its own namespaces.",
     command: suite("hosts --only ^guide"),
     ...checks("checks"),
+  },
+  {
+    title: "Trust",
+    statement:
+      "A revoked certificate or a retired secret stays rejected, [within these limits](../../SECURITY.md#restores-and-trust).",
+    method: "Simulated operators rotate, evict, revoke, replace, restore and rebuild in a random order.",
+    command: suite("sim --operator --minutes 1"),
+    ...simulated,
   },
   {
     title: "Unattended service",
@@ -311,11 +376,12 @@ const ofDefaultBuild: readonly Guarantee[] = [
     title: "Malformed input",
     statement: "Fuzzing finds no crash, hang or excessive memory use.",
     method:
-      "Frames, requests, files and settings are [fuzzed](../../test/fuzz/DESIGN.md) for a minute per target.",
+      "Frames, requests, files and settings are [fuzzed](../../test/fuzz/DESIGN.md) for a minute per target. The target that sends them to a server process uses the binary.",
     command: `nice -n 19 ${suite("fuzz --minutes 1")}`,
     pattern: /^(\d+) inputs without a failure\n(\d+) passed/m,
     summary: "$1 inputs to $2 targets caused no failure",
     schedule: "background",
+    subject: "source",
   },
   {
     title: "Test sensitivity",
@@ -324,6 +390,7 @@ const ofDefaultBuild: readonly Guarantee[] = [
     command: suite("sim --bugs"),
     pattern: /^found (\d+) of (\d+)$/m,
     summary: "$1 of $2 injected bugs were detected",
+    subject: "source",
   },
 ];
 
@@ -331,7 +398,8 @@ const onJitBuild = (title: string, args: string): Guarantee => ({
   ...ofDefaultBuild.find((guarantee) => guarantee.title === title)!,
   title: `${title}, JIT build`,
   method: `As for ${title}.`,
-  command: suite(`${args} --server ${jitBinary}`),
+  command: suite(args),
+  subject: "JIT binary",
 });
 
 export const guarantees: readonly Guarantee[] = [

@@ -1,20 +1,23 @@
 /**
- * `npm run prove`: tests each guarantee, records the results in results.json, and generates the table in
- * docs/reference/reliability.md from them. An interrupted run can be resumed, even on another host, because a
- * result stays valid until the product's code changes.
+ * `npm run prove`: tests each guarantee on a release candidate, and writes the report beside its archives. An interrupted run continues
+ * where it stopped, also on another host, for as long as the binaries are the same.
  */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { hostTarget } from "../../../scripts/executable.ts";
+import { releaseDir } from "../../../scripts/release/paths.ts";
+import { targets } from "../../../scripts/release/targets.ts";
+import { hasUncommittedChanges } from "../../../scripts/release/version.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
-import { outdated, releaseBlockers } from "./gate.ts";
-import { type Guarantee, guarantees, jitBinary } from "./guarantees.ts";
-import { isPageStale, pageOf, pagePath, readPage, summaryOf } from "./page.ts";
-import { codeHash, productPaths, readResults, writeResults } from "./results.ts";
+import { scratchDir } from "../../framework/scratch.ts";
+import { unpackCandidate } from "./candidate.ts";
+import { type Guarantee, guarantees } from "./guarantees.ts";
+import { readReport, releaseBlockers, reportText, summaryOf, withReport, writeReport } from "./report.ts";
 
 /** Leaves time to build a suite's tools on first use. */
 const commandMsMax = 3_600_000;
@@ -23,8 +26,9 @@ const staggerMs = 10_000;
 
 const { values } = parseArgs({
   options: {
+    dir: { type: "string", default: releaseDir },
     only: { type: "string", default: "" },
-    again: { type: "boolean", default: false },
+    retry: { type: "boolean", default: false },
     page: { type: "boolean", default: false },
     check: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
@@ -32,20 +36,12 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run prove -- [options]
+  --dir PATH      the candidate's archives, and the report (default: dist/release, built by npm run release)
   --only REGEX    run only the commands that match
-  --again         also run the commands that have passed on this code
-  --page          run nothing; regenerate the table
-  --check         run nothing; exit with status 1 if the results do not allow a release`);
+  --retry         also run the commands that have failed, after their logs have shown a set-up error
+  --page          run nothing; copy the report into docs/reference/reliability.md
+  --check         run nothing; exit with status 1 unless every guarantee has passed on these binaries`);
   process.exit(0);
-}
-
-const results = { ...readResults() };
-const proof = { guarantees, results };
-const code = codeHash();
-const git = async (...args: string[]) => (await mustExec("git", args, { cwd: repository })).stdout.trim();
-
-function writePage(): void {
-  writeFileSync(join(repository, pagePath), pageOf(proof));
 }
 
 function end(status: number, message: string): never {
@@ -53,63 +49,94 @@ function end(status: number, message: string): never {
   process.exit(status);
 }
 
+const dir = resolve(values.dir);
+const platform = targets.find(({ bun }) => bun === hostTarget)?.name ?? hostTarget;
+const { candidate, binaryPath, jitBinaryPath } = await unpackCandidate(dir, platform, workDir()).catch(
+  (error: Error) => end(2, error.message),
+);
+const proof = readReport(dir, candidate);
+const { results } = proof;
+
+/** Some suites run the binary as another user. */
+function workDir(): string {
+  const path = scratchDir("prove");
+  chmodSync(path, 0o755);
+  return path;
+}
+
 if (values.page) {
-  writePage();
+  if (Object.keys(results).length === 0) end(2, `${dir} has no results for its binaries: run npm run prove`);
+
+  const page = join(repository, "docs/reference/reliability.md");
+  writeFileSync(page, withReport(readFileSync(page, "utf8"), reportText(proof, guarantees)));
   process.exit(0);
 }
 if (values.check) {
-  const blockers = releaseBlockers(proof, code, readPage("README.md"));
+  const blockers = releaseBlockers(proof, guarantees);
   if (blockers.length > 0) end(1, blockers.join("\n"));
-  if (isPageStale(proof)) end(1, "the table differs from the results; run npm run prove -- --page");
   process.exit(0);
 }
 
-const stale = outdated(proof, code);
 const chosen = guarantees.filter(({ command }) => new RegExp(values.only).test(command));
 if (chosen.length === 0) end(2, `--only: no command matches "${values.only}"`);
-const changes = await git("status", "--porcelain", "--", ...productPaths, ":!*.test.ts", ":!*.md");
-if (changes !== "") end(2, `results must refer to a commit; commit these changes first:\n${changes}`);
-const commit = await git("rev-parse", "--short=8", "HEAD");
+
+const head = await mustExec("git", ["rev-parse", "--short=9", "HEAD"], { cwd: repository });
+const commit = head.stdout.trim() + (hasUncommittedChanges() ? " with changes" : "");
 const logDir = join(repository, ".scratch", "prove");
 const report = new Report();
 
+/** Where a test of the source starts a server process, that is the candidate too. */
+const env = { ...process.env, ETCLITE_PROGRAM: binaryPath };
+
+function serverArguments({ subject }: Guarantee): string[] {
+  if (subject === "source") return [];
+  return ["--server", subject === "JIT binary" ? jitBinaryPath : binaryPath];
+}
+
 async function prove(guarantee: Guarantee): Promise<void> {
   const { title, command } = guarantee;
-  const [executable = "", ...args] = command.split(" ");
+  const [executable = "", ...args] = [...command.split(" "), ...serverArguments(guarantee)];
   const startedMs = performance.now();
   const { status, stdout, stderr } = await exec(executable, args, {
     cwd: repository,
+    env,
     timeoutMs: commandMsMax,
   });
   const seconds = Math.round((performance.now() - startedMs) / 1000);
+
   const log = join(logDir, `${title.replaceAll(/\W+/g, "-").toLowerCase()}-${Date.now()}.log`);
   writeFileSync(log, stdout + stderr);
-  if (codeHash() !== code) end(2, "the code has changed during the run; commit it and run again");
+
   const summary = status === 0 ? summaryOf(guarantee, stdout + stderr) : null;
   const date = new Date().toISOString().slice(0, 10);
-  const earlierFailures = stale.includes(guarantee) ? 0 : results[command]!.failures;
-  const failures = earlierFailures + (summary === null ? 1 : 0);
-  results[command] = { summary, date, commit, code, failures, seconds };
-  const recorded = guarantees.filter(({ command }) => command in results);
-  writeResults(Object.fromEntries(recorded.map(({ command }) => [command, results[command]!])));
-  writePage();
+  const failures = (results[command]?.failures ?? 0) + (summary === null ? 1 : 0);
+  results[command] = { summary, date, commit, failures, seconds };
+  writeReport(dir, proof, guarantees);
+
   const problem = status === 0 ? "skipped a check or printed no figures" : `exited with status ${status}`;
   if (summary === null) report.fail(title, `${command} ${problem} after ${seconds} s; see ${log}`);
   else report.pass(title, `${summary} (${seconds} s)`);
 }
 
-const due = chosen.filter(
-  (guarantee) => values.again || stale.includes(guarantee) || results[guarantee.command]!.summary === null,
-);
-if (due.length === 0) end(0, "these commands have passed on the current code; --again repeats them");
+/** A failure may be a violation that another seed would miss, so it is repeated only on request. */
+function isDue({ command }: Guarantee): boolean {
+  const result = results[command];
+  return result === undefined || (values.retry && result.summary === null);
+}
+
+const due = chosen.filter(isDue);
+const earlier = chosen.filter((guarantee) => !isDue(guarantee));
+for (const { title, command } of earlier) {
+  const { summary } = results[command]!;
+  if (summary === null) report.fail(title, "failed in an earlier run; --retry repeats it");
+  else report.pass(title, `${summary} (earlier run)`);
+}
+
 mkdirSync(logDir, { recursive: true });
-for (const flags of [[], ["--no-aot", "--outfile", jitBinary]])
-  await mustExec("npm", ["run", "compile", "--", ...flags], { cwd: repository, timeoutMs: 600_000 });
 const scheduled = (schedule: Guarantee["schedule"]) =>
   due.filter((guarantee) => guarantee.schedule === schedule);
-// The longest start first, so that the cores finish together. A new command may be long.
-const secondsOf = ({ command }: Guarantee) => results[command]?.seconds ?? commandMsMax / 1000;
-const queue = scheduled(undefined).sort((a, b) => secondsOf(b) - secondsOf(a));
+
+const queue = [...scheduled("long"), ...scheduled(undefined)];
 const workOnQueue = async () => {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) await prove(next);
 };

@@ -4,8 +4,8 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { withTable } from "../../framework/markdown-table.ts";
 import { repository } from "../../framework/paths.ts";
-import { withTable } from "../../robustness/prove/page.ts";
 import { etcdBugs } from "./all.ts";
 import { type EtcdBug, type Found, find } from "./etcd-bug.ts";
 import { heading, tableOf } from "./page.ts";
