@@ -173,7 +173,7 @@ describe("the catalog", () => {
   });
 
   it("bridges corrupt metadata with the copy in the child", async () => {
-    for (const text of ["", '{"version": 1,', '{"version": 9}', "null"]) {
+    for (const text of ["", '{"version": 1,', '{"version": 2}', "null"]) {
       const backup = new TestBackup();
       const grandparent = link(backup.timeline({}, "snapshot 10", "entries 11-20"), 20);
       const middle = backup.timeline({ parent: grandparent }, "entries 21-30");

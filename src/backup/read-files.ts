@@ -3,12 +3,12 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { Entry } from "../codec/raftpb/entry.ts";
-import { EarlierFormatError } from "../lib/earlier-format-error.ts";
 import { confirmRead } from "../lib/runtime/confirm-read.ts";
 import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { type BackupTarget, BackupTargetError, type ListedFile, type ReadOptions } from "./target.ts";
+import { UnknownFormatError } from "./timeline-file.ts";
 
 export type SnapshotFile = SnapshotName & ListedFile;
 export type LogFile = EntriesName & ListedFile;
@@ -54,7 +54,7 @@ export function confirmFile<T>(read: () => Promise<T>, signal?: AbortSignal): Pr
  * Runs `read`, which reads one file or directory, and returns a `BadFileError` instead of throwing if that
  * file is bad. A target error is attributed to the file only if the target responds to another request and a
  * second attempt fails too.
- * @throws BackupTargetError if the target is unreachable, EarlierFormatError, or the reason of `signal`.
+ * @throws BackupTargetError if the target is unreachable, UnknownFormatError, or the reason of `signal`.
  */
 export async function tryRead<T>(
   target: BackupTarget,
@@ -66,7 +66,7 @@ export async function tryRead<T>(
       return await confirmFile(read, signal);
     } catch (error) {
       signal?.throwIfAborted();
-      if (error instanceof EarlierFormatError) throw error;
+      if (error instanceof UnknownFormatError) throw error;
 
       const badFile = asBadFile(error);
       if (badFile !== undefined) return badFile;

@@ -1,5 +1,4 @@
 /** A timeline's metadata, stored as `timeline.json`: its writer, its parent and its retention settings. Written before its other files. */
-import { EarlierFormatError } from "../lib/earlier-format-error.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { formatName, isTimelineId } from "./names.ts";
 import { type BackupTarget, readAll } from "./target.ts";
@@ -55,6 +54,11 @@ export function describeTimeline({ id, info }: { id: string; info: TimelineInfo 
 /** It stands for the format of all files of the timeline. */
 const version = 2;
 
+/** The timeline may be intact, so unlike a corrupt one, it must not be skipped, restored without its metadata, or expired. */
+export class UnknownFormatError extends Error {
+  override readonly name = "UnknownFormatError";
+}
+
 /** A link as it is stored. */
 export const linkToJson = (link: TimelineLink | undefined) =>
   link && { timeline: link.timeline, index: link.index };
@@ -87,15 +91,12 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
   return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
 }
 
-/** @throws BackupTargetError if the file cannot be read, EarlierFormatError, or an Error if its content is invalid. */
+/** @throws BackupTargetError if the file cannot be read, UnknownFormatError, or an Error if its content is invalid. */
 export async function readTimelineFile(target: BackupTarget, timeline: string): Promise<TimelineInfo> {
   const name = formatName({ kind: "metadata", timeline });
-  const info = decode(
-    new TextDecoder().decode(await readAll(target, name)),
-    `${target.location}: timeline ${timeline}`,
-  );
+  const info = decode(new TextDecoder().decode(await readAll(target, name)), `${target.location}: ${name}`);
   if (info !== undefined) return info;
-  throw new Error(`${name}: the timeline's metadata is corrupt or was written by a later version`);
+  throw new Error(`${name}: the timeline's metadata is corrupt`);
 }
 
 function decode(text: string, description: string): TimelineInfo | undefined {
@@ -105,11 +106,18 @@ function decode(text: string, description: string): TimelineInfo | undefined {
   } catch {
     return undefined;
   }
-  if (fields["version"] === 1) throw new EarlierFormatError(description, "with an empty backup target");
+
+  const stored = fields["version"];
+  if (Number.isInteger(stored) && stored !== version) {
+    throw new UnknownFormatError(
+      `${description} has format ${stored}, but this version supports only format ${version}: use the version of etclite that wrote it, or another backup target`,
+    );
+  }
+
   const { clusterId, memberId, memberName, host, begun, keyId } = fields;
   const beginMs = Date.parse(String(begun));
   const parent = linkFromJson(fields["parent"]);
-  if (fields["version"] !== version || Number.isNaN(beginMs)) return undefined;
+  if (stored !== version || Number.isNaN(beginMs)) return undefined;
   if (typeof clusterId !== "string" || typeof memberId !== "string" || typeof memberName !== "string")
     return undefined;
   if (parent === undefined && fields["parent"] !== null) return undefined;

@@ -11,7 +11,6 @@ const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
 const limits = { timeout: 120_000 };
-const rejection = /format of an earlier etclite build.*snapshot save.*snapshot restore/;
 
 function filesIn(dir: string): Record<string, string> {
   const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
@@ -84,19 +83,21 @@ describe("a data directory", () => {
   });
 });
 
-describe("a backup of an earlier build", () => {
-  async function siteWithEarlierBackup(): Promise<Site> {
+describe("a backup in an unknown format", () => {
+  const rejection = /has format 3, .*use the version of etclite that wrote it/;
+
+  async function siteWithBackup(): Promise<Site> {
     const site = new Site(root);
     await site.write(["old"]);
     for (const path of Object.keys(filesIn(site.backupTo))) {
       if (!path.endsWith("timeline.json")) continue;
-      writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), version: 1 }));
+      writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), version: 3 }));
     }
     return site;
   }
 
   it("is not restored, by an empty member or by an operator", limits, async () => {
-    const site = await siteWithEarlierBackup();
+    const site = await siteWithBackup();
     rmSync(site.dataDir, { recursive: true });
     const before = filesIn(site.backupTo);
 
@@ -106,7 +107,7 @@ describe("a backup of an earlier build", () => {
   });
 
   it("is not continued by a member, which serves and logs the way out", limits, async () => {
-    const site = await siteWithEarlierBackup();
+    const site = await siteWithBackup();
     const before = filesIn(site.backupTo);
     const lines: string[] = [];
 
