@@ -9,8 +9,8 @@ import { findMissingDisk, requireDisks } from "../lib/runtime/mounts.ts";
 import type { LogRotation } from "../lib/runtime/rotating-file.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { AuditLog } from "../server/audit/audit-log.ts";
-import { parseRecord, unknownStart } from "../server/audit/segments.ts";
-import { auditLinesAt } from "./audit-lines.ts";
+import { auditLinesAt } from "../server/audit/search/by-revision.ts";
+import { parseRecord, unknownStart } from "../server/audit/search/segments.ts";
 import { type AuditOutput, DeferredOutput } from "./deferred-output.ts";
 
 /**

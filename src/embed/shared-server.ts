@@ -1,7 +1,7 @@
 /** Creates a server that replicates through a shared log. */
 import { openSharedMember, type SharedMemberOptions } from "../replication/shared/bootstrap.ts";
 import type { SharedLog } from "../replication/shared/shared-log.ts";
-import { unknownStart } from "../server/audit/segments.ts";
+import { unknownStart } from "../server/audit/search/segments.ts";
 import { EtcdServer } from "../server/etcd-server.ts";
 import type { RaftServerOptions } from "../server/raft-server.ts";
 import type { EtcdServerOptions } from "../server/server-options.ts";

@@ -7,7 +7,7 @@ import { formatId } from "../state/membership/member.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
-import { lastWrittenRevision, unknownStart } from "./audit/segments.ts";
+import { lastWrittenRevision, unknownStart } from "./audit/search/segments.ts";
 import { EtcdServer } from "./etcd-server.ts";
 import type { Peers } from "./peers.ts";
 import type { EtcdServerOptions, EtcdServerSettings } from "./server-options.ts";

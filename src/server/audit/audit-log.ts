@@ -18,7 +18,7 @@ import type { ProposedRequest, RequestKind, RequestOrigin } from "../../state/re
 import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-json.ts";
-import { parseRecord, unknownStart } from "./segments.ts";
+import { parseRecord, unknownStart } from "./search/segments.ts";
 
 export interface AuditLogOptions {
   /** Writes one line, including its line feed, without blocking. */

@@ -11,7 +11,7 @@ import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 import type { AuditLog } from "../audit/audit-log.ts";
-import { currentLines } from "../audit/segments.ts";
+import { searchAllMembers } from "../audit/search/all-members.ts";
 import type { PeerQueries } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 
@@ -153,14 +153,8 @@ export class MemberStates {
   }
 
   /** Returns the audit records of `revisions`, merged from all members that respond. */
-  async auditLines(revisions: readonly number[]): Promise<string[]> {
-    const { cluster, peers, audit } = this.#options;
-    const others = cluster.members().filter(({ id }) => id !== cluster.localId);
-    const results = await Promise.allSettled([
-      audit?.linesAt(revisions) ?? [],
-      ...others.map((member) => peers.auditLines(member, revisions)),
-    ]);
-    return currentLines(results.map((result) => (result.status === "fulfilled" ? result.value : [])));
+  auditLines(revisions: readonly number[]): Promise<string[]> {
+    return searchAllMembers(this.#options, revisions);
   }
 
   async #fetchReports(reconnects: boolean): Promise<ReadonlyMap<MemberId, MemberReport>> {

@@ -3,12 +3,14 @@
  * revision. Authors come from the audit logs. With --audit-log, the log files also supply changes that have
  * been compacted.
  */
+
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
+import { auditLines } from "../../../client/methods/explore.ts";
 import { range } from "../../../client/methods/kv.ts";
 import { WatchMultiplexer } from "../../../client/watcher.ts";
 import type { Event, RevisionTime } from "../../../codec/gen/plain.ts";
-import { changesOf, type KeyChange, queryChanges } from "../audit-files.ts";
+import { changesOf, type KeyChange, queryChanges } from "../../../server/audit/search/by-key.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { goJson, type Json, messageJson } from "../print/go-json.ts";
@@ -53,13 +55,13 @@ export async function history(call: CtlCall): Promise<undefined> {
 /** Returns the latest `--limit` versions, oldest first. */
 async function versionsOf(call: CtlCall, client: Client, key: Uint8Array): Promise<Version[]> {
   const { flags } = call;
+  const linesAt = async (revisions: bigint[]) =>
+    (await client.unary(auditLines, { revisions }, call.timeout)).lines;
   const paths = flags.strings("audit-log");
   const { kept, compacted } = await eventsOf(call, client, key);
   const events = new Map(kept.map((event) => [revisionOf(event), event]));
   const changes =
-    paths.length > 0
-      ? await changesOf(paths, key)
-      : await queryChanges(call, client, key, [...events.keys()]);
+    paths.length > 0 ? await changesOf(paths, key) : await queryChanges(linesAt, key, [...events.keys()]);
   // Use audit records only for compacted revisions. For later ones the store is authoritative, and a range
   // deletion may not have affected the key.
   const gone = [...changes.keys()].filter((revision) => revision <= compacted && !events.has(revision));

@@ -3,12 +3,9 @@ import { createReadStream } from "node:fs";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
-import type { Client } from "../../client/client.ts";
-import { auditLines } from "../../client/methods/explore.ts";
-import { errnoMessage } from "../../lib/errno-message.ts";
-import { gzipped, listLogFiles } from "../../lib/runtime/rotated-files.ts";
-import { type AuditRecord, currentRecords, parseRecord } from "../../server/audit/segments.ts";
-import type { CtlCall } from "./call.ts";
+import { errnoMessage } from "../../../lib/errno-message.ts";
+import { gzipped, listLogFiles } from "../../../lib/runtime/rotated-files.ts";
+import { type AuditRecord, currentRecords, parseRecord } from "./segments.ts";
 
 /** An audit record that describes a change. */
 interface AuditLine {
@@ -96,10 +93,10 @@ const revisionsPerRequest = 200;
 /**
  * Queries the members' audit logs for `revisions` (in ascending order), starting with the latest page. The
  * result is empty if audit logging is off or the user lacks permission.
+ * @param linesAt Calls Explore.AuditLines.
  */
 export async function queryChanges(
-  call: CtlCall,
-  client: Client,
+  linesAt: (revisions: bigint[]) => Promise<readonly string[]>,
   key: Uint8Array,
   revisions: readonly bigint[],
 ): Promise<ReadonlyMap<bigint, KeyChange>> {
@@ -107,7 +104,7 @@ export async function queryChanges(
   for (let end = revisions.length; end > 0; end -= revisionsPerRequest) {
     const page = revisions.slice(Math.max(0, end - revisionsPerRequest), end);
     try {
-      const { lines } = await client.unary(auditLines, { revisions: page }, call.timeout);
+      const lines = await linesAt(page);
       // No record for the latest revisions means that audit logging is off: skip the remaining pages.
       if (lines.length === 0) return found;
       for (const line of lines) {

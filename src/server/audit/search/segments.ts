@@ -4,9 +4,9 @@
  * the markers divide its log into segments, and each segment continues an earlier one from the marker's revision.
  */
 
-import { binarySearch } from "../../lib/binary-search.ts";
-import type { Revision } from "../../lib/ids.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
+import { binarySearch } from "../../../lib/binary-search.ts";
+import type { Revision } from "../../../lib/ids.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
 
 /** The `start_revision` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
 export const unknownStart = 0;

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Prng } from "../lib/prng.ts";
-import { randomSeed } from "../lib/testing/random-seed.ts";
-import { currentLines } from "../server/audit/segments.ts";
-import { auditLinesAt } from "./audit-lines.ts";
+import { Prng } from "../../../lib/prng.ts";
+import { randomSeed } from "../../../lib/testing/random-seed.ts";
+import { auditLinesAt } from "./by-revision.ts";
+import { currentLines } from "./segments.ts";
 
 describe("audit log lookup", () => {
   let dir: string;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { bumpedTo } from "../../state/snapshot/file-rows.ts";
-import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import { bumpedTo } from "../../../state/snapshot/file-rows.ts";
+import { MemoryBackend } from "../../../storage/backend/memory/memory-backend.ts";
 import { type AuditRecord, currentRecords, lastWrittenRevision, unknownStart } from "./segments.ts";
 
 /** Each step is `MEMBER restore REVISION [BUMPED]`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
