@@ -24,7 +24,6 @@ const problemKinds = {
   "disk-full": critical("free disk space; the member then resumes by itself"),
   "quota-exceeded": critical("compact, defragment and disarm the alarm, or raise --quota-backend-bytes"),
   "shared-log": critical("check the database and the network; see docs/operations/shared-log.md"),
-  "retired-secret": critical("run `etclite join` on its host with the current token"),
   solo: critical("start or reconnect the other member"),
   witness: warning("run `etclite ctl witness status`, and stop neither member"),
   peer: warning("start that member, or check the firewall and the certificates between the two"),
@@ -35,7 +34,6 @@ const problemKinds = {
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),
-  restore: warning("run `etclite utl drill --all`; see docs/operations/backup.md"),
   configuration: warning("see docs/operations/migrating-from-etcd.md"),
   "audit-log": warning("free space on the disk of the audit log, or use a faster one"),
   memory: warning(

@@ -66,9 +66,10 @@ export class Housekeeper {
     const error = this.#retentionError;
     return [
       {
-        kind: "restore",
+        kind: "backup",
+        subject: "restore",
         text: problem && `an automatic restore would fail: ${problem.error}`,
-        remedy: problem?.action,
+        remedy: problem?.action ?? "run `etclite utl drill --all`; see docs/operations/backup.md",
       },
       {
         kind: "backup",

@@ -20,6 +20,12 @@ import type { LocalTrust, TrustHost } from "../auth/authentication.ts";
 import { isVouchedFor } from "../auth/token-endorsement.ts";
 import { mergeRecords, type TrustRecords } from "./trust-record.ts";
 
+const retirementProblem = {
+  kind: "replication",
+  subject: "secret",
+  remedy: "run `etclite join` on its host with the current token",
+} as const;
+
 /** As in recovery/, an offline device serves after this long. */
 const backupWaitMs = 3_000;
 const retryMs = 60_000;
@@ -300,7 +306,7 @@ export class MemberTrust implements LocalTrust {
     const [ownId = ""] = this.secretIds;
     if (!this.isRetired(ownId)) {
       this.retiredError = undefined;
-      logger.problems?.set({ kind: "retired-secret", text: undefined });
+      logger.problems?.set({ ...retirementProblem, text: undefined });
       return;
     }
 
@@ -310,7 +316,7 @@ export class MemberTrust implements LocalTrust {
     const action =
       "run `etclite join` on its host with the current token; if that is lost, give all members one new secret from `etclite utl secret`";
     this.retiredError = new EtcdError(GrpcCode.unavailable, `etclite: this member ${text}; ${action}`);
-    logger.problems?.set({ kind: "retired-secret", text });
+    logger.problems?.set({ ...retirementProblem, text });
     logger.at("tls").error("not serving, because the cluster secret is retired", {
       "secret-id": ownId,
       "needed-secret-id": neededId,
