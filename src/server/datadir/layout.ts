@@ -73,10 +73,8 @@ export const databaseNames = [names.database, names.secondDatabase] as const;
 /** Exists beside a database until that is complete. */
 export const incompleteMarker = (databaseDir: string): string => `${databaseDir}.unfinished`;
 
-/** The name prefix of the directories that hold the data which a member has replaced. */
+/** The name prefix of the directories that hold the data which a member or a repair has replaced. */
 export const quarantinePrefix = "lost-";
-/** The same for a database that a repair has replaced. */
-export const repairQuarantinePrefix = "corrupt-";
 
 /** Each operation builds its output in one of these, beside `member`. */
 export const stagingNames = {
@@ -116,7 +114,7 @@ export function kindOf(parents: Parents, dir: string, name: string): EntryKind {
   const row = Object.values(layout).find(([known, parent]) => known === name && isIn(parent));
   if (row !== undefined) return row[2];
 
-  if (name.startsWith(quarantinePrefix) || name.startsWith(repairQuarantinePrefix)) return "quarantine";
+  if (name.startsWith(quarantinePrefix)) return "quarantine";
 
   const isWalDir = join(dir, name) === parents.log;
   const isMarker = databaseNames.map(incompleteMarker).includes(name);

@@ -23,7 +23,7 @@ import {
  */
 export async function setAside(entries: readonly Pick<Entry, "path">[], now = new Date()): Promise<string[]> {
   const parents = [...new Set(entries.map(({ path }) => dirname(path)))];
-  const name = await freeName(parents, now);
+  const name = await freeQuarantineName(parents, now);
   for (const { path } of entries) {
     const to = join(dirname(path), name);
     await nodeDisk.makeDir(to);
@@ -106,8 +106,8 @@ export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
   return setAside([...separateWal, { path: member }]);
 }
 
-/** Adds a counter if the name for this second is taken. */
-async function freeName(dirs: readonly string[], now: Date): Promise<string> {
+/** Returns a name that none of `dirs` has yet. It gets a counter if the name for this second is taken. */
+export async function freeQuarantineName(dirs: readonly string[], now: Date): Promise<string> {
   const name = `${quarantinePrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
   const listings = await Promise.all(dirs.map((dir) => nodeDisk.list(dir).catch(() => [])));
   const taken = new Set(listings.flat());

@@ -25,8 +25,9 @@ import { databaseBytes, withSpaceFor } from "./copy-space.ts";
 import { syncFiles } from "./create-backend.ts";
 import { recordBump } from "./history-state.ts";
 import type { Inventory } from "./inventory.ts";
-import { names, repairQuarantinePrefix } from "./layout.ts";
+import { names } from "./layout.ts";
 import { type LockedDataDir, requireOwnWal } from "./open-stopped.ts";
+import { freeQuarantineName } from "./quarantine.ts";
 import { type Losses, rebuildStore } from "./rebuild-store.ts";
 
 export interface RepairReport extends Losses {
@@ -96,8 +97,7 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
 
 /** Puts a repaired database in the place of the old one, and returns the new path of that. It can be repeated after an interruption. */
 export async function finishRepair({ stores, databases: [old] }: Inventory): Promise<string> {
-  const timestamp = new Date().toISOString().replaceAll(/[-:.]/g, "");
-  const quarantine = join(stores, `${repairQuarantinePrefix}${timestamp}`);
+  const quarantine = join(stores, await freeQuarantineName([stores], new Date()));
 
   if (old !== undefined) await rename(old.dir, quarantine, stores);
   await rename(join(stores, names.repaired), old?.dir ?? join(stores, names.database), stores);
