@@ -5,7 +5,7 @@
 import { tryRead } from "./read-files.ts";
 import { type BackupTarget, createText, namesWith } from "./target.ts";
 
-const prefix = "authentication-off-";
+export const authOffMarkerPrefix = "authentication-off-";
 /** No other encrypted file starts with this text, so none can be renamed to an auth-off marker. */
 const text = "This backup may be restored without authentication.\n";
 
@@ -23,13 +23,14 @@ async function isValid(target: BackupTarget, name: string): Promise<boolean> {
 
 /** `target` must decrypt, and reject plaintext. */
 export async function hasAuthOffMarker(target: BackupTarget): Promise<boolean> {
-  for (const name of await namesWith(target, prefix)) if (await isValid(target, name)) return true;
+  for (const name of await namesWith(target, authOffMarkerPrefix))
+    if (await isValid(target, name)) return true;
   return false;
 }
 
 /** Creates the auth-off marker for the current key, or replaces a corrupt one. */
 export async function createAuthOffMarker(target: BackupTarget, keyId: string): Promise<void> {
-  const name = prefix + keyId;
+  const name = authOffMarkerPrefix + keyId;
   if (await target.has(name)) {
     if (await isValid(target, name)) return;
     await target.remove(name);
@@ -40,7 +41,7 @@ export async function createAuthOffMarker(target: BackupTarget, keyId: string): 
 /** Removes the auth-off markers of all keys. */
 export async function removeAuthOffMarkers(target: BackupTarget): Promise<void> {
   let failure: unknown;
-  for (const name of await namesWith(target, prefix)) {
+  for (const name of await namesWith(target, authOffMarkerPrefix)) {
     await target.remove(name).catch((error: unknown) => {
       failure ??= error;
     });

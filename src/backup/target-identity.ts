@@ -5,7 +5,7 @@ import type { BackupPosition, TargetIdentity } from "./position.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
 /** Only the marker's name counts, so that `touch` can create it. It is hidden, so that it survives `rm -r target/*`. */
-const markerPrefix = ".etclite-target-";
+export const markerPrefix = ".etclite-target-";
 
 /** The absolute path of a directory target. Empty for a bucket, which cannot be unmounted. */
 export function directoryOf(location: string): string {

@@ -6,7 +6,7 @@ import { type SecretFile, secretIdOf } from "../transport/tls/cluster-secret.ts"
 import { currentIdOf } from "../transport/tls/secret-rotation.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
-const prefix = "trust-";
+export const trustRecordPrefix = "trust-";
 /** Anyone with the target's credentials can add files, so the work is bounded. A full record has about 1.7 MB. */
 const recordsMax = 16;
 const recordBytesMax = 4 * 1024 * 1024;
@@ -27,7 +27,7 @@ export function backupRecords(target: BackupTarget): TrustRecords {
 async function load(target: BackupTarget, file: SecretFile): Promise<TrustRecord[]> {
   for (let attempt = 1; ; attempt++) {
     try {
-      const records = await openAll(target, file, await namesWith(target, prefix));
+      const records = await openAll(target, file, await namesWith(target, trustRecordPrefix));
       return [...records.values()];
     } catch (error) {
       const wasReplaced = error instanceof BackupTargetError && error.isMissing;
@@ -38,13 +38,13 @@ async function load(target: BackupTarget, file: SecretFile): Promise<TrustRecord
 
 /** Resolves with the IDs of the secrets that the records' names give. */
 export async function recordedSecretIds(target: BackupTarget): Promise<string[]> {
-  const names = await namesWith(target, prefix);
+  const names = await namesWith(target, trustRecordPrefix);
   return names.map(secretIdIn).filter((id) => /^[\da-f]{12}$/.test(id));
 }
 
 /** Files are immutable, so this adds one, and then deletes those that it makes redundant. */
 async function save(target: BackupTarget, file: SecretFile, facts: TrustFacts): Promise<void> {
-  const names = await namesWith(target, prefix);
+  const names = await namesWith(target, trustRecordPrefix);
   const records = await openAll(target, file, names);
   const own = stateOf(facts);
   const secretId = currentIdOf(file);
@@ -54,7 +54,7 @@ async function save(target: BackupTarget, file: SecretFile, facts: TrustFacts): 
   const kept = names.find((name) => isComplete(records.get(name)));
   if (kept === undefined) {
     // In an append-only bucket, the time lets a reader skip all but the latest files.
-    const name = `${prefix}${secretId}-${Date.now()}-${randomBytes(4).toString("hex")}`;
+    const name = `${trustRecordPrefix}${secretId}-${Date.now()}-${randomBytes(4).toString("hex")}`;
     await createText(target, name, sealRecord(file, facts));
   }
 

@@ -7,7 +7,8 @@ import { utlCommands } from "./etcdutl/main.ts";
 import { type Command, type CommandOutput, nameOf } from "./flags/command.ts";
 import { initCommands, withSecretCommands } from "./init/commands.ts";
 
-const commands = {
+/** The description of each top-level command. */
+export const commands = {
   run: "Run a command against a temporary server:  etclite run -- npm test",
   dev: "Start a local development cluster:  etclite dev --members 3",
   init: "Configure a secure cluster:  etclite init node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",

@@ -6,7 +6,7 @@ const critical = (remedy: string) => ({ isCritical: true, remedy });
 const warning = (remedy: string) => ({ isCritical: false, remedy });
 
 /** A critical problem fails requests or endangers writes now. docs/operations/monitoring.md lists the kinds. */
-const problemKinds = {
+export const problemKinds = {
   "no-response": critical("start the member; if it is running, check its log and the network, or restart it"),
   absent: critical("free the port, or see the member's log"),
   "no-leader": critical(
