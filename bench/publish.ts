@@ -1,8 +1,9 @@
-/** Writes a run's results into the repository. `bun bench/publish.ts` redraws the chart from the recorded run. */
+/** Writes a run's results into the repository. `bun bench/publish.ts` updates the README from the recorded run. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../test/framework/paths.ts";
 import { chartOf, type Recording } from "./chart.ts";
+import { withHeadline } from "./headline.ts";
 
 const recordingPath = "bench/recorded.json";
 const chartPath = "docs/reference/performance.svg";
@@ -18,11 +19,11 @@ export function record(recording: Recording, tables: string): void {
   write(page, `${introduction}${heading}\n${recording.source.join("\n")}\n\n${tables}\n`);
 }
 
-/** Draws the chart, and makes it the first paragraph of the README's section on performance. */
+/** Draws the README's chart, and updates the figures on its first screen. */
 export function drawChart(): void {
-  write(chartPath, chartOf(JSON.parse(read(recordingPath))));
-  const image = `![Benchmarks of etclite and etcd](${chartPath})\n`;
-  write("README.md", read("README.md").replace(/(?<=^## Performance\n\n)(?:.+\n)+/m, image));
+  const recording: Recording = JSON.parse(read(recordingPath));
+  write(chartPath, chartOf(recording));
+  write("README.md", withHeadline(read("README.md"), recording));
 }
 
 if (import.meta.main) drawChart();

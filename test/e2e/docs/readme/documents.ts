@@ -30,7 +30,7 @@ export const documents: readonly Document[] = [
   {
     path: "README.md",
     workDir: "clone",
-    script: (page) => `${page.take("npm start", "npm test", "ctl get greeting", "--target")}
+    script: (page) => `${page.take("npm start", "v3/kv/put", "ctl get greeting", "--target")}
 ${page.write("etclite.yml", "# etclite.yml")}${page.take("--config-file")}
 echo 'kill leader' | ${page.take("etclite dev").trimEnd()} --port 0 > dev.log &
 until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,

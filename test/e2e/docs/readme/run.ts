@@ -108,7 +108,7 @@ function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   until curl -sf ${client}/health; do kill -0 $server; sleep 1; done
 }`;
   const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
-  return `${serve}\n${script.replace(/^npm start$/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
+  return `${serve}\n${script.replace(/^npm start(?= +#)/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
 }
 
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
