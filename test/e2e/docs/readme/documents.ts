@@ -105,6 +105,16 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
   },
 
   {
+    path: "docs/operations/memory.md",
+    workDir: "empty",
+    hasServer: true,
+    expected: {
+      "the limit and the use are reported":
+        /^etclite_memory_(?:limit|used)_bytes \d[\s\S]*^etclite_memory_(?:limit|used)_bytes \d/m,
+      "the memory of clients is reported by kind": /^etclite_admission_bytes\{kind="state"\} \d/m,
+    },
+  },
+  {
     path: "docs/clients/embedding.md",
     workDir: "clone",
     needsNewNode: true,
