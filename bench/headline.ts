@@ -5,7 +5,7 @@ import { format } from "./results.ts";
 interface Figure {
   readonly label: string;
   readonly title: string;
-  /** Set for a mean of several workloads, whose absolute value says nothing. */
+  /** Set for a mean of several workloads, whose absolute value has no meaning. */
   readonly isRelative?: true;
 }
 

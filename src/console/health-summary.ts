@@ -29,7 +29,7 @@ export function healthFacts(members: readonly MemberState[], now = Date.now()): 
     fact ? [{ ...fact, isBad: hasProblem(members, ...kinds) }] : [];
   return [
     ...flagged(certificate, "certificate"),
-    ...flagged(backup, "backup", "restore"),
+    ...flagged(backup, "backup"),
     ...flagged(disk, "disk-low", "disk-full"),
   ];
 }
