@@ -63,6 +63,18 @@ describe("a follower whose next entry was evicted from the leader's memory", () 
     assert.equal(seen.snapshots, 0);
   });
 
+  it("receives it from the durable log if it lacks keepEntries before the latest snapshot, and any number after it", () => {
+    const { cluster, seen, serve, lagBy, assertCaughtUp } = setUp(100);
+    lagBy(90);
+    cluster.isolate(3);
+    for (let i = 0; i < 50; i++) cluster.member(1).propose("after the snapshot");
+    cluster.settle();
+    cluster.heal();
+    serve();
+    assertCaughtUp();
+    assert.equal(seen.snapshots, 0);
+  });
+
   it("receives a snapshot if the read fails", () => {
     const { seen, serve, lagBy, assertCaughtUp } = setUp();
     lagBy(200);

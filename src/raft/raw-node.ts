@@ -266,8 +266,13 @@ export class RawNode {
    * subject to `keepEntries`, `maxLogBytes` and follower progress. `confState` must be the configuration at
    * `index`, unless the server replaces MsgSnap's metadata. Returns the metadata of the latest snapshot,
    * which may be at a higher index.
+   * @param keepBytes The size above which memory keeps only what active followers need. Pass it if the durable log holds the rest.
    */
-  createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
+  createSnapshot(
+    index: RaftIndex,
+    confState: ConfState,
+    keepBytes = Number.POSITIVE_INFINITY,
+  ): SnapshotMetadata {
     const { log } = this.raft;
     assert(index <= log.applied, `raft: snapshot at ${index} is ahead of the applied index (${log.applied})`);
     if (log.snapshotMeta === undefined || index > log.snapshotMeta.index) {
@@ -275,7 +280,7 @@ export class RawNode {
       assert(term !== undefined, `raft: snapshot at ${index} precedes the log`);
       log.snapshotMeta = { index, term, confState };
     }
-    trimLog(this.raft);
+    trimLog(this.raft, keepBytes);
     return log.snapshotMeta;
   }
 

@@ -5,25 +5,26 @@ import type { Progress } from "./tracker/progress.ts";
 
 /**
  * Evicts entries that are applied, durable and covered by the latest snapshot. Retains the last `keepEntries`
- * of them if there are other members, and those that an active follower needs. Above `maxLogBytes`, these are
+ * of them, up to `keepBytes`, if there are other members, and those that an active follower needs. Above `maxLogBytes`, these are
  * evicted too, and a lagging follower is served from the durable log or a snapshot. Entries appended while a
  * follower receives a snapshot are retained, up to `maxCatchUpBytes`, until it catches up.
  */
-export function trimLog(raft: Raft): void {
+export function trimLog(raft: Raft, keepBytes: number): void {
   const { log, config } = raft;
   const limit = Math.min(log.applied, log.stable, log.snapshotMeta?.index ?? 0);
   const kept = raft.tracker.size > 1 ? config.keepEntries : 0;
-  let index = Math.min(limit, log.applied - kept);
+  let needed = limit;
   let caughtUp = limit;
   if (raft.role === "leader") {
     for (const progress of raft.tracker.progress.values()) {
       if (!isActive(progress)) continue;
       const replicatedIndex = Math.max(progress.match, progress.pendingSnapshot);
-      index = Math.min(index, replicatedIndex);
+      needed = Math.min(needed, replicatedIndex);
       if (updateCatchingUp(raft, progress)) caughtUp = Math.min(caughtUp, replicatedIndex);
     }
   }
-  if (index >= log.first) log.compact(index);
+  log.compact(Math.min(needed, log.applied - kept));
+  evictAbove(raft, keepBytes, needed);
   evictAbove(raft, config.maxLogBytes, caughtUp);
   evictAbove(raft, config.maxCatchUpBytes, limit);
 }

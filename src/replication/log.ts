@@ -109,6 +109,9 @@ export interface ReplicatedLog {
    */
   retain(after: RaftIndex): void;
 
+  /** Frees the entries and buffers that the log keeps only for speed. */
+  releaseMemory?(): void;
+
   /** @throws EtcdError if the members cannot be replaced with those of an older etcd. */
   checkDowngrade?(): void;
 

@@ -49,6 +49,7 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
     raft.logReads.push({
       to,
       after,
+      prevTerm: log.term(after),
       last: { index, term: log.term(index)! },
       bytesMax: progress.appendBytes(config.maxMessageBytes),
       isOptional,
@@ -57,9 +58,9 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   return true;
 }
 
-/** The lowest index from which a follower catches up from the durable log whatever that costs. */
+/** The lowest index from which a follower catches up from the durable log whatever that costs. As in etcd, it trails the snapshot. */
 export function catchUpFloor({ log, config }: Raft): number {
-  return Math.max(log.applied - config.keepEntries, 0);
+  return Math.max((log.snapshotMeta?.index ?? 0) - config.keepEntries, 0);
 }
 
 /** Sends the result of a read if the follower still needs it. `result` is undefined if the read failed. */

@@ -25,6 +25,8 @@ export class RaftLog {
   readonly #window: EntryWindow;
   /** Term of the entry at `first - 1`. */
   #termBeforeFirst: Term;
+  /** Where the log started in this process. The durable log may have only a snapshot record for it. */
+  #origin: { readonly index: number; readonly term: Term };
   #committed: RaftIndex;
   #applied: RaftIndex;
   #applying: RaftIndex;
@@ -48,6 +50,7 @@ export class RaftLog {
     this.#maxApplyingBytes = maxApplyingBytes;
     this.#window = new EntryWindow((before + 1) as RaftIndex);
     this.#termBeforeFirst = term;
+    this.#origin = { index: before, term };
     for (const entry of entries) {
       assert(entry.index === this.last + 1, `raft: gap in the log before entry ${entry.index}`);
       this.#window.push(entry);
@@ -104,6 +107,7 @@ export class RaftLog {
   term(index: number): Term | undefined {
     if (index >= this.first) return index <= this.last ? this.#window.at(index).term : undefined;
     if (index === this.first - 1) return this.#termBeforeFirst;
+    if (index === this.#origin.index) return this.#origin.term;
     return index === 0 ? (0 as Term) : undefined;
   }
 
@@ -222,6 +226,7 @@ export class RaftLog {
     assert(index > this.#committed, "raft: a snapshot must be ahead of the commit index");
     this.#window.restart((index + 1) as RaftIndex);
     this.#termBeforeFirst = term;
+    this.#origin = { index, term };
     this.inFlight.clip(0);
     this.#committed = index;
     this.#backlogBytes = 0;
@@ -343,6 +348,8 @@ export interface LogRead {
   readonly to: MemberId;
   /** Requests the entries after this index, and the term at this index. */
   readonly after: RaftIndex;
+  /** The term at `after`, if the core knows it. The durable log then need not have that entry. */
+  readonly prevTerm?: Term | undefined;
   /** The last entry that may be returned. It is committed and durable. */
   readonly last: { readonly index: RaftIndex; readonly term: Term };
   /** Soft limit: the result has at least one entry. */

@@ -24,13 +24,20 @@ export class LogReads {
   }
 
   /** Never rejects. Resolves to undefined if the entries cannot be read or cost too much; the follower then gets a snapshot. */
-  async read({ to, after, last, bytesMax, isOptional }: LogRead): Promise<LogReadResult | undefined> {
+  async read({
+    to,
+    after,
+    prevTerm,
+    last,
+    bytesMax,
+    isOptional,
+  }: LogRead): Promise<LogReadResult | undefined> {
     const known = this.#idle.get(to)?.cursor;
     this.#idle.delete(to);
     const cursor = known ?? this.#wal.openCursor!();
     const fields = { to: formatId(to), "after-index": after };
     try {
-      const result = await cursor.read(after, last, bytesMax);
+      const result = await cursor.read(after, last, bytesMax, prevTerm);
       if (isOptional && cursor.remainingBytes > this.#storeBytes()) return undefined;
       if (known === undefined) this.#logger.info("sending entries from the WAL to a lagging member", fields);
       this.#idle.set(to, { cursor, ticks: 0 });

@@ -6,18 +6,19 @@ import { Cluster } from "../../raft/testing/cluster.ts";
 import { LogTrimmer, type LogTrimmerOptions } from "./log-trimmer.ts";
 
 /** A follower that has applied 100 entries. No snapshot record is ever due. */
-function setUp() {
-  const cluster = new Cluster({ size: 3, config: { keepEntries: 10 } });
+function setUp({ keepEntries = 10, entryBytes = 10, freeBytes = 1e10 } = {}) {
+  const cluster = new Cluster({ size: 3, config: { keepEntries } });
   cluster.elect(1);
-  for (let count = 0; count < 100; count++) cluster.member(1).propose(`entry ${count}`);
+  for (let count = 0; count < 100; count++) cluster.member(1).propose("x".repeat(entryBytes));
   cluster.advance(1);
   const node = cluster.node(2);
   const position = { appliedIndex: 0 };
   const trimmer = new LogTrimmer({
     node,
     backend: { durable: position, position },
-    wal: { sizeBytes: 0 },
-    settings: { maxWals: 0, snapshotCount: 10_000, logBytesMax: 1_000_000 },
+    wal: { sizeBytes: 0, openCursor() {} },
+    diskSpace: { freeBytes: { wal: freeBytes }, isFull: false },
+    settings: { maxWals: 5, snapshotCount: 10_000, logBytesMax: 1_000_000 },
   } as unknown as LogTrimmerOptions);
   return { cluster, node, trimmer };
 }
@@ -27,6 +28,20 @@ describe("a write to the backend", () => {
     const { node, trimmer } = setUp();
     trimmer.written(node.appliedIndex);
     assert.equal(node.status().firstIndex, node.lastIndex - 9);
+  });
+
+  it("leaves only a short tail in memory if the WAL holds the retained entries", () => {
+    const { node, trimmer } = setUp({ keepEntries: 5000, entryBytes: 10_000 });
+    trimmer.written(node.appliedIndex);
+    assert.equal(node.status().firstIndex, node.lastIndex - 12);
+    assert.equal(node.oldestNeededIndex, 0);
+  });
+
+  it("leaves the retained entries in memory if the disk is too small for them", () => {
+    const { node, trimmer } = setUp({ keepEntries: 5000, entryBytes: 10_000, freeBytes: 1e8 });
+    const { firstIndex } = node.status();
+    trimmer.written(node.appliedIndex);
+    assert.equal(node.status().firstIndex, firstIndex);
   });
 
   it("may be ahead of Raft, which learns of no applied entries during shutdown", () => {

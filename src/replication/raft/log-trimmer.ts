@@ -45,6 +45,10 @@ const worthwhileBytes = 1024 * 1024;
 
 /** WAL size up to which segments are kept for lagging followers. */
 const catchUpBytesMax = 1024 ** 3;
+/** The entries that stay in memory although no follower needs them, so that a new leader rarely has to read its WAL. */
+const tailBytes = 128 * 1024;
+/** A WAL with this budget retains more entries than fit into memory (`MemoryBudget.raftLogBytes`). */
+const ampleBudgetBytes = 128 * 1024 * 1024;
 
 /** The WAL's budget, as a fraction of the space that it could take: its own size plus the free space. */
 const budgetFraction = 1 / 4;
@@ -129,12 +133,26 @@ export class LogTrimmer {
 
   /** Call when all entries up to `index` are in the backend. Trims the log if that is due. */
   written(index: RaftIndex): void {
-    const { node } = this.#options;
     if (this.#flush === "failed") this.#flush = "none";
+    this.evictWritten(index);
+    this.#trimIfDue();
+  }
+
+  /** Evicts from memory the entries up to `index`, which are in the backend. A follower may have needed them the last time. */
+  evictWritten(index = this.#options.backend.position.appliedIndex): void {
+    const { node } = this.#options;
     // Raft then keeps only the entries that it retains for followers. During a hold, a leader's snapshot may have
     // replaced its log, and during shutdown it learns of no more applied entries.
-    if (this.#holds === 0 && index <= node.appliedIndex) node.createSnapshot(index, node.confState);
-    this.#trimIfDue();
+    if (this.#holds === 0 && index <= node.appliedIndex)
+      node.createSnapshot(index, node.confState, this.#keepBytes);
+  }
+
+  /** Memory keeps the entries for absent followers only if the WAL may lose them. They would otherwise need a snapshot. */
+  get #keepBytes(): number {
+    const { wal, diskSpace } = this.#options;
+    const isWalAmple =
+      wal.openCursor !== undefined && this.#budgetBytes >= ampleBudgetBytes && !diskSpace.isFull;
+    return isWalAmple ? tailBytes : Number.POSITIVE_INFINITY;
   }
 
   #trimIfDue(): void {
@@ -196,7 +214,7 @@ export class LogTrimmer {
       await new Promise<void>((resolve, reject) => {
         wal.save({ entries: [], snapshot, mustSync: true }, (error) => (error ? reject(error) : resolve()));
       });
-      node.createSnapshot(appliedIndex, confState);
+      node.createSnapshot(appliedIndex, confState, this.#keepBytes);
       await diskSpace.measure();
       const holds = [];
       // Index 0 means that this member is not uploading the backup, and only might later.

@@ -454,6 +454,11 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.#trimmer.isOverBudget;
   }
 
+  releaseMemory(): void {
+    this.#trimmer.evictWritten();
+    this.#options.wal.releaseMemory?.();
+  }
+
   entriesWritten(index: RaftIndex): void {
     this.#trimmer.written(index);
   }

@@ -31,9 +31,10 @@ export class SegmentCursor implements EntryCursor {
     after: RaftIndex,
     last: LogPosition,
     bytesMax: number,
+    knownTerm = after === 0 ? (0 as Term) : undefined,
   ): Promise<{ prevTerm: Term; entries: Entry[] }> {
-    // The entry at `after` is read too, for its term.
-    const first = Math.max(after, 1);
+    // The entry at `after` is read only for its term.
+    const first = knownTerm === undefined ? after : after + 1;
     this.#skipTo(first);
 
     const wasOpen = this.#reader !== undefined;
@@ -43,12 +44,12 @@ export class SegmentCursor implements EntryCursor {
     } catch (error) {
       this.#reset();
       // The reader may have been at the end of a segment that has since been removed.
-      if (wasOpen && error instanceof EntriesGoneError) return this.read(after, last, bytesMax);
+      if (wasOpen && error instanceof EntriesGoneError) return this.read(after, last, bytesMax, knownTerm);
       throw error;
     }
 
     const entries = this.#bufferedAfter(after, last.index, bytesMax);
-    const prevTerm = after === 0 ? (0 as Term) : this.#buffered[0]!.term;
+    const prevTerm = knownTerm ?? this.#buffered[0]!.term;
     return { prevTerm, entries };
   }
 

@@ -117,6 +117,10 @@ export class GroupCommit implements Wal {
     this.#writer.limitSegments(bytes);
   }
 
+  releaseMemory(): void {
+    this.#spare = [];
+  }
+
   openCursor(): SegmentCursor {
     return new SegmentCursor(this.#writer.files, this.#writer.segments);
   }

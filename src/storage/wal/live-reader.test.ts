@@ -24,6 +24,16 @@ async function logOf(options = {}): Promise<{ log: SmallLog; open: (after: numbe
 }
 
 describe("EntryCursor", () => {
+  it("reads the entries that follow a snapshot, given its term", async () => {
+    const { log } = await logOf();
+    await log.save({ entries: [], snapshot: snapshotAt(10, 2) });
+    await log.save({ entries: entries(11, 15, 3), hardState: hardState(3, 0n, 15) });
+    const cursor = log.wal.openCursor!();
+    await assert.rejects(cursor.read(10 as RaftIndex, to(15, 3), 1e6), EntriesGoneError);
+    const read = await cursor.read(10 as RaftIndex, to(15, 3), 1e6, 2 as Term);
+    assert.deepEqual(read, { prevTerm: 2, entries: entries(11, 15, 3) });
+  });
+
   it("reads sequentially, repeatedly and backwards across segments, with the preceding term", async () => {
     const { log } = await logOf(smallSegments);
     const termOf = (index: number) => Math.ceil(index / 20);

@@ -91,9 +91,15 @@ export interface EntryCursor {
    * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The result has at
    * least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated reads are cheap; any other read
    * scans one segment. Calls must not overlap.
+   * @param knownTerm The term at `after`. Without it, the read fails if a snapshot has replaced that entry.
    * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
    */
-  read(after: RaftIndex, last: LogPosition, bytesMax: number): Promise<{ prevTerm: Term; entries: Entry[] }>;
+  read(
+    after: RaftIndex,
+    last: LogPosition,
+    bytesMax: number,
+    knownTerm?: Term,
+  ): Promise<{ prevTerm: Term; entries: Entry[] }>;
   /** The approximate size of the WAL after the entries that the last successful `read` returned. */
   readonly remainingBytes: number;
 }
@@ -121,6 +127,8 @@ export interface Wal {
   released?(): Promise<void>;
   /** Rotates segments at `bytes` from now on, if that is less than `WalOptions.segmentBytes`. */
   limitSegments?(bytes: number): void;
+  /** Frees the write buffers that are not in use. */
+  releaseMemory?(): void;
   /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
   openCursor?(): EntryCursor;
   /**
