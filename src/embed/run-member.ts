@@ -8,8 +8,10 @@ import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { disableJit } from "../lib/runtime/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
+import { MemoryReclaimer } from "../lib/runtime/memory-reclaimer.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { probePorts } from "./listen.ts";
+import type { RunningMember } from "./member.ts";
 import { memoryBudgetOf } from "./settings.ts";
 import { superviseMember } from "./supervise-member.ts";
 import { waitForDisks } from "./wait-for-disks.ts";
@@ -36,7 +38,11 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
   await probePorts(config);
   const budget = memoryBudgetOf(config);
   if (!budget.mayCompile) disableJit();
-  const pressure = processMemory && collectUnderPressure(budget, processMemory, systemClock);
+  let serving: RunningMember | undefined;
+  const reclaimer =
+    processMemory && new MemoryReclaimer(processMemory, systemClock, () => serving?.server.releaseMemory());
+  const pressure =
+    processMemory && collectUnderPressure(budget, processMemory, systemClock, () => reclaimer?.poll());
 
   const running = superviseMember({
     config,
@@ -46,6 +52,7 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
     lastingMetrics: new Metrics(),
     mayWait: () => true,
     onServing(member, isReady) {
+      serving = member;
       if (!isReady) return;
       // Tools that launch etcd wait for one of these log lines. Most use the first; Testcontainers for Node uses the second.
       logger.info("ready to serve client requests");
@@ -53,6 +60,7 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
       onReady(member.clientPorts);
     },
     onClosing(fatal) {
+      serving = undefined;
       if (fatal !== undefined) onFatal(fatal);
     },
   });

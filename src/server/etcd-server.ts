@@ -252,6 +252,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     return this.#removal.promise;
   }
 
+  /** Frees the caches and buffers that the server keeps only for speed. */
+  releaseMemory(): void {
+    this.log.releaseMemory?.();
+    this.machine.storage.releaseMemory();
+  }
+
   /**
    * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
    * store. With `stepsDown` false, it neither checkpoints leases nor transfers leadership.

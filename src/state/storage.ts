@@ -173,6 +173,14 @@ export class Storage {
     );
   }
 
+  /** Frees what is kept only for speed, except for the row cache, which evicts by use. */
+  releaseMemory(): void {
+    if (this.#isHalted) return;
+    this.writer.writeIfDue();
+    this.store.dropCaches();
+    this.backend.releaseMemory?.();
+  }
+
   /** The first step of both `stop` and `halt`. */
   #beginStop(): void {
     this.#isHalted = true;

@@ -28,6 +28,10 @@ export interface PressureLimits {
 export interface ProcessMemory {
   /** Resident memory that the kernel cannot drop and read back from a file. */
   anonymousBytes(): number;
+  /** What this thread's objects held after the last collection, including old ones that are garbage. */
+  heapBytes(): number;
+  /** The CPU time of all threads. */
+  cpuMs(): number;
   collectSoon(): void;
   collectNow(): void;
 }
@@ -36,6 +40,11 @@ export interface ProcessMemory {
 export const processMemory: ProcessMemory | undefined = canCollect
   ? {
       anonymousBytes,
+      heapBytes: () => process.memoryUsage().heapUsed,
+      cpuMs() {
+        const { user, system } = process.cpuUsage();
+        return (user + system) / 1000;
+      },
       collectSoon,
       collectNow,
     }
@@ -66,19 +75,27 @@ export function memoryGauge(): (() => number) | undefined {
   };
 }
 
-/** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
+/**
+ * Collects garbage whenever anonymous memory approaches the limit, until `stop` is called.
+ * @param onTimer Shares this function's wake-ups, which are at most 10 s apart.
+ */
 export function collectUnderPressure(
   { limitBytes, collectAboveBytes }: PressureLimits,
-  memory: ProcessMemory,
+  memory: Omit<ProcessMemory, "heapBytes" | "cpuMs">,
   clock: Pick<Clock, "after" | "monotonicMs">,
+  onTimer?: () => void,
 ): { stop(): void } {
   const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
   let blockAboveBytes = thresholdOver(collectAboveBytes);
   let blockFromMs = Number.NEGATIVE_INFINITY;
   /** The lowest use since the last collection. */
   let lowestBytes = 0;
-  let timer = clock.after(pollIntervalMsMin, poll);
+  let timer = clock.after(pollIntervalMsMin, wake);
   polls.add(poll);
+  function wake(): void {
+    poll();
+    onTimer?.();
+  }
   function poll(): void {
     timer.cancel();
     const usedBytes = memory.anonymousBytes();
@@ -100,7 +117,7 @@ export function collectUnderPressure(
       memory.collectSoon();
     }
     const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
-    timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), poll);
+    timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), wake);
   }
   return {
     stop() {

@@ -142,6 +142,12 @@ export class StoreWriter {
     else this.#timer ??= clock.after(limits.memtableDelayMs, () => this.#write());
   }
 
+  /** Writes a memtable that heavy load has let grow, without waiting for another entry or for the delay. */
+  writeIfDue(): void {
+    const isFree = !this.#writing && !this.#stopped;
+    if (isFree && this.#isDue(this.#options.store.overlayBytes)) this.#write();
+  }
+
   #isDue(overlayBytes: number): boolean {
     const { limits, clock } = this.#options;
     if (overlayBytes >= limits.overlayBytesMax) return true;

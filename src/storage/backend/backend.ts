@@ -267,6 +267,8 @@ export interface Backend {
   onCorruption?(listener: (error: BackendCorruptError, retry: Retry) => void): void;
   /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
   dropCaches?(): Promise<void>;
+  /** Frees the caches and buffers in this process. */
+  releaseMemory?(): void;
   /** The position that is guaranteed to be readable. */
   readonly position: BackendPosition;
   /**

@@ -81,11 +81,11 @@ export class DeletedReader {
 
     // The keys of a range tombstone are unknown, so reads from before it must search the table.
     const unknownUpTo = rangeTombstones?.at(-1)?.modRevision ?? 0;
-    this.#evict(unknownUpTo);
+    this.evict(unknownUpTo);
   }
 
   /** Evicts the deletions up to `revision`, and then the oldest ones until the rest fit. */
-  #evict(revision: number): void {
+  evict(revision: number): void {
     let evicted = 0;
     for (const deletion of this.#recent) {
       const fits = this.#recentBytes <= recentBytesMax;

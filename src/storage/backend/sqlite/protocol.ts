@@ -37,6 +37,11 @@ export interface SharedWrite {
   readonly buffer: SharedArrayBuffer | undefined;
 }
 
+/** Makes the worker forget the shared buffers, and free its cache and its garbage. It has no reply. */
+export interface ReleaseMemory {
+  readonly kind: "release memory";
+}
+
 /** The writer's status, sent with every successful reply. */
 export interface WriterStatus {
   readonly state: State;

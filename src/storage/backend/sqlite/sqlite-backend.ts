@@ -278,6 +278,12 @@ export class SqliteBackend implements Backend {
     return this.#handle;
   }
 
+  releaseMemory(): void {
+    if (this.#closed) return;
+    this.#dropPageCache();
+    this.#client.releaseMemory?.();
+  }
+
   #dropPageCache(): void {
     this.#transaction.end();
     this.#db.exec("PRAGMA shrink_memory");
@@ -402,6 +408,7 @@ export class SqliteBackend implements Backend {
     pace?: CompactionPace,
   ): Promise<CompactionProgress> {
     const batchRows = pace?.batchRows ?? Number.MAX_SAFE_INTEGER;
+    this.#deleted.evict(revision);
     return this.#inBackground(async () => {
       let removed = 0;
       let remaining = batchRows;

@@ -8,7 +8,15 @@ import type { SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
 import { encodeMemtable } from "./memtable-buffer.ts";
-import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
+import type {
+  CheckpointNotice,
+  ReleaseMemory,
+  Reply,
+  Request,
+  SharedWrite,
+  WorkerStart,
+  WriterStatus,
+} from "./protocol.ts";
 
 const workerPath = "storage/backend/sqlite/worker.ts";
 /** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */
@@ -17,7 +25,7 @@ const sharedBytesMax = 16 * 1024 * 1024;
 
 /** A memtable buffer that both threads keep. It is busy from encoding until the reply. */
 interface Slot {
-  buffer?: SharedArrayBuffer;
+  buffer?: SharedArrayBuffer | undefined;
   isBusy: boolean;
 }
 
@@ -29,6 +37,7 @@ export interface WriterClient {
   readonly status: WriterStatus;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
+  releaseMemory?(): void;
   close(): Promise<void>;
 }
 
@@ -105,6 +114,13 @@ export class WorkerClient implements WriterClient {
 
   request(request: Request): Promise<SuccessReply> {
     return this.#post(request);
+  }
+
+  releaseMemory(): void {
+    if (this.#exitError) return;
+    // The worker handles earlier writes first, and each later one brings a new buffer.
+    for (const slot of this.#slots) slot.buffer = undefined;
+    this.#worker.postMessage({ kind: "release memory" } satisfies ReleaseMemory);
   }
 
   #post(message: Request | SharedWrite, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {

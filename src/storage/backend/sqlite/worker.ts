@@ -5,7 +5,14 @@ import { verifyBeforeOpen } from "./check.ts";
 import { confirmStoreRead, recoverWal } from "./confirm.ts";
 import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
-import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
+import type {
+  CheckpointNotice,
+  ReleaseMemory,
+  Reply,
+  Request,
+  SharedWrite,
+  WorkerStart,
+} from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
 
 /**
@@ -32,12 +39,15 @@ let writer: SqliteWriter | undefined;
 let isCheckpointBlocked = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply | CheckpointNotice>((message) => {
-  if (!("kind" in message)) return void open(message);
-  if (message.kind !== "shared write") return handle(message);
-  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
-  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
-});
+const send = leanParentPort<WorkerStart | Request | SharedWrite | ReleaseMemory, Reply | CheckpointNotice>(
+  (message) => {
+    if (!("kind" in message)) return void open(message);
+    if (message.kind === "release memory") return releaseMemory();
+    if (message.kind !== "shared write") return handle(message);
+    if (message.buffer) sharedBuffers[message.slot] = message.buffer;
+    handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
+  },
+);
 
 async function open(message: WorkerStart): Promise<void> {
   start = message;
@@ -99,6 +109,12 @@ function collectAfter(writtenBytes: number): void {
   uncollectedBytes += writtenBytes;
   if (uncollectedBytes < 2 * start.options.cacheBytes) return;
   uncollectedBytes = 0;
+  collectNow();
+}
+
+function releaseMemory(): void {
+  sharedBuffers.length = 0;
+  runMaintenance(() => writer?.dropCache());
   collectNow();
 }
 
