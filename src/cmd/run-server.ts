@@ -13,11 +13,12 @@ import { loadConfig } from "../config/load.ts";
 import { formatMebibytes } from "../config/memory-budget.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf, toError } from "../lib/caught.ts";
-import { createLogger, type Logger, withStatus } from "../lib/logger.ts";
+import { createLogger, type Logger, type RootLogger, withStatus } from "../lib/logger.ts";
 import { describeAccessError } from "../lib/runtime/access-error.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
 import { reservationLimit } from "../lib/runtime/reservation-limit.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { openSystemdService } from "../lib/runtime/systemd-service.ts";
 import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
@@ -112,6 +113,8 @@ async function start(
     const url = consoleUrl(config, clientPorts);
     if (url !== undefined) logger.info("serving web console", { url });
   });
+  // After a failure, the log must end with its cause.
+  if (status === 0) logger.flushSummaries();
   await output.close();
 
   if (service !== undefined && status === 0) await stop.raiseAgain();
@@ -148,7 +151,7 @@ function describeStartError(error: unknown): string {
 }
 
 interface OpenLog {
-  readonly logger: Logger;
+  readonly logger: RootLogger;
   readonly output: LogOutput;
 }
 
@@ -168,6 +171,7 @@ function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLo
     sink: output,
     wallMs: preciseWallMs,
     zone: localZone,
+    clock: systemClock,
     level,
     format,
     caller: "server",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createLogger, type LogFields, type LoggerOptions, parseLogLevel, silentLogger } from "./logger.ts";
+import { FakeClock } from "./testing/fake-clock.ts";
 
 const atMs = Date.UTC(2026, 10, 21, 16, 1, 57) + 119.721;
 
@@ -15,6 +16,61 @@ function capture(options: Partial<LoggerOptions> = {}) {
   };
   return { lines, urgent, logger: createLogger({ sink, wallMs: () => atMs, ...options }) };
 }
+
+describe("repeated warnings", () => {
+  function start(options: Partial<LoggerOptions> = {}) {
+    const clock = new FakeClock();
+    const { lines, logger } = capture({ clock, ...options });
+    const warnSlow = (count: number) => {
+      for (let at = 1; at <= count; at++)
+        logger.warn("too slow", { took: `${at}s`, "expected-duration": "1ms" });
+    };
+    return { clock, logger, warnSlow, records: () => lines.map((line) => JSON.parse(line)) };
+  }
+
+  it("are summarized after five in a minute, with the same message and the last details", async () => {
+    const { clock, warnSlow, records } = start();
+    warnSlow(5);
+    assert.deepEqual([records().length, clock.pendingTimers], [5, 0]);
+
+    warnSlow(1000);
+    assert.equal(records().length, 5);
+
+    await clock.advance(60_000);
+    const [{ msg, took, repeated }, ...rest] = records().slice(5);
+    assert.deepEqual([msg, took, repeated, rest, clock.pendingTimers], ["too slow", "1000s", 1000, [], 0]);
+
+    warnSlow(1);
+    assert.equal(records().length, 7);
+  });
+
+  it("are all written if they name different clients, peers or errors", () => {
+    const { logger, records } = start();
+    for (let at = 0; at < 20; at++) logger.warn("rejected connection", { "remote-addr": `10.0.0.${at}` });
+    for (let at = 0; at < 20; at++) logger.warn("unhealthy peer", { "remote-peer-id": "1" });
+    assert.equal(records().length, 25);
+  });
+
+  it("are summarized before a fatal error", () => {
+    const { logger, warnSlow, records } = start();
+    warnSlow(7);
+    logger.fatal("failed");
+    const last = records().slice(5);
+    assert.deepEqual(
+      last.map(({ msg, repeated }) => [msg, repeated]),
+      [
+        ["too slow", 2],
+        ["failed", undefined],
+      ],
+    );
+  });
+
+  it("are all written at the debug level", () => {
+    const { warnSlow, records } = start({ level: "debug" });
+    warnSlow(20);
+    assert.equal(records().length, 20);
+  });
+});
 
 describe("JSON lines", () => {
   it("omit the password of a URL", () => {

@@ -5,8 +5,10 @@
  * Lines are sampled as in etcd, except at the debug level. Unlike in zap, `caller` is the name of a component (such as `raft`)
  * rather than a file and line from the stack.
  */
+import type { Clock } from "./clock.ts";
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 import type { Problems } from "./problems.ts";
+import { RepeatedWarnings } from "./repeated-warnings.ts";
 import type { ServiceStatus } from "./service-status.ts";
 import { withoutSecrets } from "./without-secrets.ts";
 
@@ -77,6 +79,8 @@ export interface LoggerOptions {
   readonly caller?: string;
   /** The local time zone. Defaults to UTC. */
   readonly zone?: LogZone;
+  /** If set, repeated warnings are summarized, except at the debug level. */
+  readonly clock?: Pick<Clock, "after" | "monotonicMs">;
 }
 
 /** Parses a level as zap does: case-insensitively, with "warning" meaning "warn" and "" meaning "info". */
@@ -90,26 +94,41 @@ export function parseLogLevel(text: string): LogLevel | undefined {
 /** Of the lines with the same message in one second, this many are written, and then one in this many: zap's default. */
 const sampledAbove = 100;
 
-export function createLogger(options: LoggerOptions): Logger {
+export interface RootLogger extends Logger {
+  /** Writes the pending summaries of repeated warnings. Call it before closing the sink. */
+  flushSummaries(): void;
+}
+
+export function createLogger(options: LoggerOptions): RootLogger {
   const encode = lineEncoder(options.format ?? "json", options.zone);
   const threshold = logLevels.indexOf(options.level ?? "info");
+  const write = (record: LogRecord, atMs = options.wallMs()) =>
+    options.sink.write(withoutSecrets(withoutUrlPasswords(encode(record, atMs))), record.level === "fatal");
+  const clock = options.level === "debug" ? undefined : options.clock;
+  const warnings = clock && new RepeatedWarnings(clock, (record) => encode(record, 0), write);
+
   /** How often each message has occurred in `second`. */
   const counts = new Map<string, number>();
   let second = 0;
   const core: LoggerCore = {
     threshold,
     emit(record) {
+      const { level, message } = record;
+      if (level === "warn" && warnings?.admit(record) === false) return;
+      // The fatal line must be the last one.
+      if (level === "fatal") warnings?.flush();
+
       const nowMs = options.wallMs();
       if (second !== Math.floor(nowMs / 1000)) counts.clear();
       second = Math.floor(nowMs / 1000);
-      const { level, message } = record;
       const count = level === "debug" ? 0 : (counts.get(message) ?? 0) + 1;
       if (count > 0) counts.set(message, count);
       if (count > sampledAbove && count % sampledAbove !== 0) return;
-      options.sink.write(withoutSecrets(withoutUrlPasswords(encode(record, nowMs))), level === "fatal");
+      write(record, nowMs);
     },
   };
-  return new LeveledLogger(core, options.caller ?? "", "");
+  const logger = new LeveledLogger(core, options.caller ?? "", "");
+  return Object.assign(logger, { flushSummaries: () => warnings?.flush() });
 }
 
 /** A member's URL may have `user:password@`, and may come from a flag, a peer, a client or the data. */
