@@ -54,6 +54,21 @@ it("makes its files accessible only to the owner", {
   await store.close();
 });
 
+it("keeps writing after it has released its memory, also during a write", async () => {
+  const dir = mkdtempSync(join(tempDir, "released-"));
+  const store = await openSqliteBackend({ dir, sync: false });
+  const builder = new HistoryBuilder();
+  for (const key of ["a", "b", "c"]) {
+    const written = store.write(builder.put(key).memtable());
+    store.releaseMemory();
+    await Promise.all([written, store.write(builder.put(key).memtable())]);
+  }
+  assert.equal(store.position.revision, 7);
+  await store.close();
+  store.releaseMemory();
+  assert.deepEqual((await checkStore(dir, preferred)).problems, []);
+});
+
 it("preserves error types across threads", async () => {
   const dir = mkdtempSync(join(tempDir, "full-"));
   const store = await openSqliteBackend({ dir, sync: false, fileBytesMax: 200_000 });
