@@ -1,7 +1,7 @@
 /**
  * `npm run suite -- memory`: under heavy load with `--memory-limit`, no request fails, and the anonymous memory of every
  * member, sampled from /proc, stays below the limit. Under light load, machine code stays below etcd's, also a minute after a burst.
- * `--load capacity` fills a member with clients; see capacity.ts.
+ * `--load capacity` fills a member with clients; see capacity.ts. `--load leaks` repeats operations; see leaks.ts.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -14,6 +14,7 @@ import { setUpSuite } from "../../../framework/suite.ts";
 import { tool } from "../../../framework/tools.ts";
 import { checkCapacity } from "./capacity.ts";
 import { fleetWorkloads } from "./fleet.ts";
+import { checkLeaks } from "./leaks.ts";
 import { MiB, peakDuring } from "./peak.ts";
 import { burst, lightLoad, workloads } from "./workloads.ts";
 
@@ -26,11 +27,15 @@ const { binary, dir, options } = setUpSuite(
     "light-seconds": { type: "string", default: "600" },
     load: { type: "string", default: "light,heavy" },
     clients: { type: "string", default: clientKinds },
+    repetitions: { type: "string", default: "100000" },
+    operations: { type: "string", default: "" },
   },
   `  --members N,...  the cluster sizes to test (default: 1,3)
-  --load NAME,...  any of light,heavy,capacity (default: the first two)
+  --load NAME,...  any of light,heavy,capacity,leaks (default: the first two)
   --limits N,...   the limits in MiB for heavy load and capacity (default: 64,128)
   --clients NAME,...  the kinds of clients for capacity (default: ${clientKinds})
+  --repetitions N  how often leaks repeats each operation (default: 100000)
+  --operations REGEX  the operations of churn.ts that leaks repeats (default: all)
   --light-seconds N  the duration of light load, during which etcd's memory grows (default: 600)`,
 );
 const report = new Report({ prefix: "memory" });
@@ -134,6 +139,11 @@ if (loads.includes("capacity")) {
       await report.check(`capacity for ${name}, ${limitMiB} MiB`, check, 600_000);
     }
   }
+}
+
+if (loads.includes("leaks")) {
+  const repetitions = Number(options.repetitions);
+  await checkLeaks(report, { binary, dir, repetitions, filter: new RegExp(options.operations) });
 }
 
 report.finish();

@@ -28,7 +28,7 @@ const callKv = (client: GrpcClient, method: string, request: Uint8Array) =>
   client.unary(`/etcdserverpb.KV/${method}`, request, timeoutMs);
 
 /** Calls `send` `count` times, with `callers` calls in flight over all clients. */
-async function repeat<Caller>(
+export async function repeat<Caller>(
   clients: readonly Caller[],
   { count, callers }: { count: number; callers: number },
   send: (client: Caller, index: number) => Promise<unknown>,

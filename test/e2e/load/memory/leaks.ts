@@ -1,0 +1,147 @@
+/** Repeats each kind of request, connection and failure on three members with TLS, and compares heap snapshots. */
+import assert from "node:assert/strict";
+import { readdirSync, writeFileSync } from "node:fs";
+import { get } from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { KV, Lease } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { TestCa } from "../../../../src/transport/testing/test-ca.ts";
+import { Cluster } from "../../../framework/cluster/cluster.ts";
+import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { eventually, type Report } from "../../../framework/report.ts";
+import { connections, failures, type Operation, requests, Target } from "./churn.ts";
+import { repeat } from "./workloads.ts";
+
+const callers = 60;
+/** This fraction of the repetitions precedes the first snapshot, to load the code. */
+const warmUpFraction = 1 / 30;
+/** A leak takes at least one object or one slot of 8 bytes per repetition, on the third of them that a member receives. */
+const objectsPerRepetitionMax = 1 / 10;
+const bytesPerRepetitionMax = 2;
+/** Heaps of the same member differ by this much without any leak, because of the tail of the Raft log and the pools of buffers. */
+const noise = { objects: 4000, bytes: 256 * 1024, bufferBytes: 4 * 1024 * 1024, descriptors: 8 };
+/** Caches of bounded size, such as that of absent keys, are released within this time. */
+const settleMs = 90_000;
+
+interface Usage {
+  readonly objects: number;
+  /** The size of everything but ArrayBuffers. */
+  readonly bytes: number;
+  readonly bufferBytes: number;
+  readonly descriptors: number;
+}
+
+interface HeapSnapshot {
+  readonly snapshot: { readonly meta: { readonly node_fields: readonly string[] } };
+  readonly nodes: readonly number[];
+  readonly strings: readonly string[];
+}
+
+/** Measures the heap after a full collection, which the snapshot starts with. Saves the snapshot in `file`. */
+async function usageOf({ url, server }: ClusterMember, ca: string, file: string): Promise<Usage> {
+  const descriptors = readdirSync(`/proc/${server!.pid}/fd`).length;
+  const response = new Promise<NodeJS.ReadableStream>((resolve, reject) =>
+    get(`${url}/debug/pprof/heap`, { ca, agent: false }, resolve).on("error", reject),
+  );
+  const json = await text(await response);
+  writeFileSync(file, json);
+
+  const { snapshot, nodes, strings } = JSON.parse(json) as HeapSnapshot;
+  const fields = snapshot.meta.node_fields;
+  const [nameAt, sizeAt] = [fields.indexOf("name"), fields.indexOf("self_size")];
+  const usage = { objects: nodes.length / fields.length, bytes: 0, bufferBytes: 0, descriptors };
+  for (let at = 0; at < nodes.length; at += fields.length) {
+    const isBuffer = strings[nodes[at + nameAt]!] === "ArrayBuffer";
+    usage[isBuffer ? "bufferBytes" : "bytes"] += nodes[at + sizeAt]!;
+  }
+  return usage;
+}
+
+/** Waits until the leases have expired, and compacts, which also writes every member's memtable. */
+async function settle({ client }: Target): Promise<void> {
+  const hasNoLeases = async () => (await client.call(Lease.method.leaseLeases, {})).leases.length === 0;
+  await eventually("all leases have expired", hasNoLeases, { timeoutMs: 600_000, intervalMs: 1000 });
+  const revision = BigInt(await client.put("latest", ""));
+  await client.call(KV.method.compact, { revision, physical: true }, { timeoutMs: 600_000 });
+}
+
+export interface LeakOptions {
+  readonly binary: string;
+  readonly dir: string;
+  readonly repetitions: number;
+  /** Selects operations by name. */
+  readonly filter: RegExp;
+}
+
+export async function checkLeaks(
+  report: Report,
+  { binary, dir, repetitions, filter }: LeakOptions,
+): Promise<void> {
+  const ca = await TestCa.create();
+  const { cert, key } = await ca.issue({ ips: ["127.0.0.1"] });
+  const pemFile = join(dir, "member.pem");
+  writeFileSync(pemFile, `${cert}\n${key}`);
+  // Leader changes fail requests, so the election timeout allows for a busy host.
+  const flags = [
+    `--cert-file=${pemFile}`,
+    `--key-file=${pemFile}`,
+    "--enable-pprof",
+    "--election-timeout=5000",
+  ];
+  await using cluster = await Cluster.create({ binary, dir, size: 3, flags, tls: { clients: true } });
+  for (const member of cluster.members) await cluster.startMember(member);
+
+  const targets = await Promise.all(cluster.urls.map((url) => Target.whenReady(url, ca.cert)));
+  let lastId = 0;
+  const run = (operation: Operation, count: number) =>
+    repeat(targets, { count, callers }, (target) => operation(target, ++lastId));
+  const measure = async (when: string) => {
+    await settle(targets[0]!);
+    return Promise.all(
+      cluster.members.map((member) =>
+        usageOf(member, ca.cert, join(dir, `${member.name}-${when}.heapsnapshot`)),
+      ),
+    );
+  };
+
+  // The first snapshot loads the profiler.
+  await measure("before");
+
+  const operations = Object.entries<Operation>({ ...requests, ...connections, ...failures });
+  for (const [name, operation] of operations.filter(([name]) => filter.test(name))) {
+    const check = async () => {
+      await run(operation, repetitions * warmUpFraction);
+      const before = await measure("before");
+      await run(operation, repetitions);
+
+      const endMs = performance.now() + settleMs;
+      let growth = largestGrowth(before, await measure("after"));
+      while (isLeak(growth, repetitions) && performance.now() < endMs) {
+        await sleep(settleMs / 6);
+        growth = largestGrowth(before, await measure("after"));
+      }
+
+      console.log(`largest growth of a member: ${JSON.stringify(growth)}`);
+      assert.ok(!isLeak(growth, repetitions), "the heap or the number of descriptors has grown");
+    };
+    await report.check(`${repetitions} ${name} leave nothing behind`, check, 3_600_000);
+  }
+  for (const { client } of targets) client.close();
+}
+
+function largestGrowth(before: readonly Usage[], after: readonly Usage[]): Usage {
+  const of = (what: keyof Usage) => Math.max(...after.map((usage, at) => usage[what] - before[at]![what]));
+  return {
+    objects: of("objects"),
+    bytes: of("bytes"),
+    bufferBytes: of("bufferBytes"),
+    descriptors: of("descriptors"),
+  };
+}
+
+const isLeak = ({ objects, bytes, bufferBytes, descriptors }: Usage, repetitions: number): boolean =>
+  objects > noise.objects + objectsPerRepetitionMax * repetitions ||
+  bytes > noise.bytes + bytesPerRepetitionMax * repetitions ||
+  bufferBytes > noise.bufferBytes ||
+  descriptors > noise.descriptors;
