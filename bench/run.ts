@@ -62,7 +62,7 @@ ${commonHelp}
                   (default ${publishedNames.join()}; memory, latency, reads and start share one data set)
   --rounds N      rounds of each throughput run (default 3)
   --keys N        number of keys in the large store (default 1,000,000)
-  --minutes N     duration of the steady or quiet load on each server (default 10)
+  --minutes N     duration of the steady, quiet or aging load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
   --page          also record the results, and regenerate docs/reference/performance.md and the README's chart

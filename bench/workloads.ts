@@ -1,6 +1,7 @@
 /**
  * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
  */
+import { aging } from "./aging.ts";
 import { applications, protocols } from "./applications.ts";
 import { catchup } from "./cluster/catchup.ts";
 import { failover } from "./cluster/failover.ts";
@@ -53,6 +54,7 @@ export const workloads: readonly Workload[] = [
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },
+  { names: ["aging"], run: aging },
   { names: ["steady"], run: steady },
   { names: ["memory", "latency", "reads", "start"], run: million },
   { names: ["kine"], run: compareWithKine },
