@@ -240,7 +240,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "skip read index",
     found: /linearizable|leases:/,
-    firstSeed: 11,
+    firstSeed: 17,
     faults: ["isolate leader", "partition"],
     nodeClass: SkipsReadIndex,
   },

@@ -86,7 +86,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 3,
+  firstSeed: 19,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<StoreWatcher>();
