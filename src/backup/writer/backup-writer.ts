@@ -390,8 +390,8 @@ export class BackupWriter {
     };
 
     if (found === undefined) logger.info("beginning a backup with a snapshot", fields);
-    else if (typeof found.resume === "object") logger.info("continuing the backup", fields);
-    else logger.warn("beginning a backup with a snapshot", { ...fields, reason: found.resume });
+    else if (found.start.kind === "extend chain") logger.info("continuing the backup", fields);
+    else logger.warn("beginning a backup with a snapshot", { ...fields, reason: found.start.reason });
   }
 
   /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */

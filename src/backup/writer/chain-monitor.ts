@@ -14,7 +14,7 @@ import {
 import { readTimelineFile } from "../timeline-file.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 
-/** The files that restore the recovery point `to`: a snapshot and the entries after it. */
+/** The chain that starts at the latest snapshot: the files that restore the recovery point `to`. */
 export interface LatestChain {
   readonly snapshot: SnapshotFile;
   readonly sources: readonly LogSource[];

@@ -17,11 +17,21 @@ export interface FoundParent {
   readonly parent: TimelineLink;
   readonly grandparent: TimelineLink | undefined;
   readonly generation: Generation | undefined;
-  /** The chain to extend, or the reason why a snapshot is needed. */
-  readonly resume: LatestChain | string;
-  /** The chain has files that are not encrypted with the current key. Its entries continue, and a snapshot is due at once. */
-  readonly hasOtherKey: boolean;
+  readonly start: TimelineStart;
 }
+
+/** How the next timeline continues its parent. */
+type TimelineStart =
+  | {
+      readonly kind: "extend chain";
+      readonly chain: LatestChain;
+      /** The chain has files that are not encrypted with the current key, so a snapshot is due at once. */
+      readonly hasOtherKey: boolean;
+    }
+  /** The backup may have a gap before the snapshot. */
+  | { readonly kind: "new snapshot"; readonly reason: string };
+
+const newSnapshot = (reason: string): TimelineStart => ({ kind: "new snapshot", reason });
 
 type Heads = ReadonlyMap<string, TimelineHead>;
 
@@ -60,14 +70,13 @@ export async function findParent(
     if (mayBeOwn && lacksKey(tip, badFile, keyIds)) throw badFile;
     if (!isOwn) continue;
 
-    const resume = reasonForSnapshot(history, badFile, isInLog) ?? (await resumeAfter(deps, history));
+    const start = snapshotIfNeeded(history, badFile, isInLog) ?? (await startAfter(deps, history, heads));
     const rememberedParent = tip.id === own?.id ? position.parent : undefined;
     return {
-      parent: linkTo(history, resume),
+      parent: linkTo(history, start),
       grandparent: tip.parent ?? rememberedParent,
       generation: generationOf(history),
-      resume,
-      hasOtherKey: hasOtherKey(resume, heads, keyIds[0]),
+      start,
     };
   }
   return undefined;
@@ -95,31 +104,24 @@ function lacksKey(tip: TimelineHead, badFile: BadFileError | undefined, keyIds: 
   return badFile instanceof BackupKeyError && !keyIds.includes(tip.info?.keyId ?? "");
 }
 
-/** Why the result of comparing the history's last entries with the log does not allow extending its chain. */
-function reasonForSnapshot(
+/** Returns undefined if the result of comparing the history's last entries with the log allows extending its chain. */
+function snapshotIfNeeded(
   history: History,
   badFile: BadFileError | undefined,
   isInLog: boolean | undefined,
-): string | undefined {
-  if (badFile !== undefined) return badFile.message;
+): TimelineStart | undefined {
+  if (badFile !== undefined) return newSnapshot(badFile.message);
   if (isInLog) return undefined;
 
   // The log of an automatically restored cluster starts at the snapshot that the restore uploaded.
   const startsLog = history.segments.length === 0 && Boolean(generationOf(history)?.replaces.length);
-  return startsLog ? undefined : "the WAL does not reach back to the end of the backup";
+  return startsLog ? undefined : newSnapshot("the WAL does not reach back to the end of the backup");
 }
 
 /** The next timeline starts at the end of the chain that it extends, or else at the end of the history. */
-function linkTo({ tip, endIndex }: History, resume: FoundParent["resume"]): TimelineLink {
-  if (typeof resume !== "string") return { timeline: tip.id, index: resume.to.index };
+function linkTo({ tip, endIndex }: History, start: TimelineStart): TimelineLink {
+  if (start.kind === "extend chain") return { timeline: tip.id, index: start.chain.to.index };
   return { timeline: tip.id, index: Math.max(endIndex, tip.parent?.index ?? 0) as RaftIndex };
-}
-
-function hasOtherKey(resume: FoundParent["resume"], heads: Heads, currentKeyId: string | undefined): boolean {
-  if (typeof resume === "string") return false;
-
-  const needed = [resume.snapshot, ...resume.sources];
-  return needed.some(({ timeline }) => heads.get(timeline)?.info?.keyId !== currentKeyId);
 }
 
 /**
@@ -144,11 +146,18 @@ async function recentHistory(
   return historyOf(lineage);
 }
 
-async function resumeAfter({ log }: BackupDependencies, history: History): Promise<FoundParent["resume"]> {
+/** Extends the chain that has the last entries of `history`, if this member's log continues it. */
+async function startAfter(
+  { log, keyIds }: BackupDependencies,
+  history: History,
+  heads: Heads,
+): Promise<TimelineStart> {
   const lastEntryIndex = history.segments.reduce((max, { last }) => Math.max(max, last.index), 0);
   const lastIndex = lastEntryIndex || history.endIndex;
   const chain = history.chains.find(({ to }) => to.index === lastIndex);
-  if (chain === undefined) return "the latest entries have no snapshot, or entries before them are missing";
+  if (chain === undefined) {
+    return newSnapshot("the latest entries have no snapshot, or entries before them are missing");
+  }
 
   const snapshot = chain.snapshots.at(-1)!;
   const sources = sourcesAfter(history, snapshot.index).map((source) => ({
@@ -158,10 +167,13 @@ async function resumeAfter({ log }: BackupDependencies, history: History): Promi
   try {
     // Rejects if the log was trimmed past the end of the chain.
     await log.readCommitted(chain.to.index);
-    return { snapshot, sources, to: chain.to };
   } catch (error) {
-    return (error as Error).message;
+    return newSnapshot((error as Error).message);
   }
+
+  const keyIdOf = ({ timeline }: { timeline: string }) => heads.get(timeline)?.info?.keyId;
+  const hasOtherKey = [snapshot, ...sources].some((file) => keyIdOf(file) !== keyIds[0]);
+  return { kind: "extend chain", chain: { snapshot, sources, to: chain.to }, hasOtherKey };
 }
 
 /** Whether the log holds `entries`. Undefined if there are none, or if the log does not reach back to them. */
