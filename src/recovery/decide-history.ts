@@ -1,9 +1,34 @@
-/** The part of `decide` that compares usable data with the backup. No result replaces the data. Pure. */
+/**
+ * The part of `decide` that compares a member's usable data with its backup. Pure. No result replaces the data.
+ *
+ * Data is *stale* if the backup has writes that it lacks, for example after a disk was rolled back. Serving it would issue the same
+ * revisions a second time. So the member waits for an operator, or else it *bumps* its revision far above the backup's.
+ *
+ * A bump can start a new *generation* of the backup. The first upload of a generation names the histories that it replaces, and
+ * restores ignore those from then on. Without a new generation, both histories stay, and the operator of a restore must choose.
+ *
+ * `history` is what the member has recorded on its disk since its last upload:
+ *
+ * | kind           | meaning                                                                                          |
+ * | -------------- | ------------------------------------------------------------------------------------------------ |
+ * | in sync        | Nothing: as far as the member knows, the backup continues its data.                              |
+ * | uncompared     | It has served or bumped while the backup did not respond. `since` is where its data ended then.  |
+ * | behind         | A comparison has found the data stale. That holds until the backup responds again.               |
+ * | forked         | A late comparison has found that the member and the backup each have writes of their own.        |
+ * | new generation | Its next upload starts `generation`. The two kinds with `since` can have a `generation` as well. |
+ *
+ * `since.idleRevision` is the highest revision that the member can reach without a write from a client.
+ * A generation `isChosen` if an operator, a setting or a comparison has decided that this data replaces whatever the backup has.
+ *
+ * There are three decisions: before Raft starts (`decideLoaded`), until a member of a cluster has joined (`decideElections`), and
+ * before a leader's first upload (`decideUpload`). Most steps change a fact, after which the same function decides again.
+ */
+import type { Generation } from "../backup/timeline-file.ts";
 import type { VoterData } from "../replication/raft/bootstrap.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
 import type { Comparison, Facts, PendingUpload, Serving } from "./facts.ts";
-import type { ServeStep, Step, Warning } from "./steps.ts";
+import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 
 /** An offline device serves its own data after this long. */
 const offlineAfterMs = 3_000;
@@ -16,6 +41,7 @@ const leaderPollMs = 1_000;
 /** No log is this long, so the member takes part in no election. */
 const noElections = Number.MAX_SAFE_INTEGER;
 
+/** Starts Raft with the data as it is. Only a forced start bumps the revision then. */
 const serve: ServeStep = {
   action: "serve",
   requiredIndex: 0,
@@ -35,25 +61,28 @@ export function decideLoaded(facts: Facts, data: VoterData): Step {
   }
 
   if (history.kind === "forked") {
-    // This bump starts no generation, because the history that it would replace may be the better one.
+    // `decideUpload` has restarted the member for this bump. The backup's writes may be the ones that the operator wants, so the
+    // state stays "forked": a new generation would make restores ignore them.
     const { backupRevision } = history;
     const mustBump = !isFarAbove(data.revision, backupRevision);
     return { ...serve, mustBump, backupRevision, bumpState: "forked" };
   }
 
+  const hasRecordedEnd = history.since !== undefined;
   if (backup.state === "disabled") {
-    // The next writes are not part of the history in the former target.
-    return backup.wasUsed && history.since === undefined ? recordUncompared(history, data) : serve;
+    // If `--backup-to` returns, the member must know that its next writes are not part of the history in that target.
+    return backup.wasUsed && !hasRecordedEnd ? recordUncompared(history, data) : serve;
   }
   if (backup.state === "unasked") return askBackup(history, data);
 
   const staleness = stalenessOf(facts, data);
   if (staleness !== undefined) return decideStale(facts, data, staleness);
 
-  // The backup no longer has what it had at the last comparison.
+  // The backup no longer has the writes that made the data stale.
   if (history.kind === "behind") return recordUncompared(history, data);
 
-  if (backup.state === "silent" && history.since === undefined) {
+  // An offline device must boot. It compares before its first upload instead.
+  if (backup.state === "silent" && !hasRecordedEnd) {
     return recordUncompared(history, data, { kind: "uncompared", reason: backup.reason });
   }
 
@@ -65,14 +94,15 @@ function askBackup(history: HistoryState, data: VoterData): Step {
   return { action: "ask backup", timeoutMs: mayLackWrites ? recoveryOfflineAfterMs : offlineAfterMs };
 }
 
+/** Returns why the data is stale, or undefined if it may be served. Without a response from the backup, the last verdict holds. */
 function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | undefined {
   // Stryker disable next-line ConditionalExpression: no other history has a staleness
   if (backup.state !== "compared") return history.kind === "behind" ? history.staleness : undefined;
 
-  // After a bump, writes have revisions of their own, and are as acknowledged as those that they lack.
-  const hasBroken = history.generation?.isChosen === false;
+  // Writes after a bump repeat no revision, and clients rely on them as much as on those in the backup.
+  const hasBumpedUncompared = history.generation?.isChosen === false;
   const hasWritten = history.since !== undefined && data.revision > history.since.idleRevision;
-  return hasBroken && hasWritten ? undefined : backup.staleness;
+  return hasBumpedUncompared && hasWritten ? undefined : backup.staleness;
 }
 
 /** No comparison can tell an old disk image from an original whose copy has run on, so only an operator or a setting chooses. */
@@ -85,18 +115,19 @@ function decideStale({ policy, history }: Facts, data: VoterData, staleness: Sta
 
 /** Serves data that is not known to be stale. */
 function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
+  const { generation } = history;
   const isCompared = backup.state === "compared";
   const backupRevision = Math.max(
-    history.generation?.backupRevision ?? 0,
-    isCompared ? revisionOf(backup) : 0,
+    generation?.backupRevision ?? 0,
+    isCompared ? highestRevisionOf(backup) : 0,
   );
 
   // Clients may have seen every revision in the backup, so a generation that replaces it must start above them.
-  const replacesBackup = history.generation !== undefined && backupRevision > 0;
+  const replacesBackup = generation !== undefined && backupRevision > 0;
   const mustBump = replacesBackup && !isFarAbove(data.revision, backupRevision);
 
-  // Chosen data keeps its generation.
-  const startsGeneration = isCompared && history.generation?.isChosen !== true;
+  // After a comparison, a bump may replace the backup, which has nothing that the data lacks. Chosen data already has its generation.
+  const startsGeneration = isCompared && generation?.isChosen !== true;
   return {
     ...serve,
     mustBump,
@@ -106,33 +137,41 @@ function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
 }
 
 /**
- * Keeps a cluster whose members all lack writes of the backup from electing a leader. The backup has only committed entries, and a log
- * without them could not win an election anyway, so a cluster with an intact majority loses nothing.
+ * Keeps a cluster whose members are all stale from electing a leader: a member neither campaigns with, nor votes for, a log that ends
+ * before its `requiredIndex`. The backup has only committed entries, and a log without them could not win an election anyway, so a
+ * cluster with an intact majority loses nothing.
  * Returns undefined if the member is free to vote and to lead.
  */
 export function decideElections(facts: Facts, member: Serving): Step | undefined {
-  const { history, backup, nowMs } = facts;
+  const { history, backup } = facts;
   const { data } = member;
   if (data === undefined || member.requiredIndex === 0) return undefined;
 
   // A member that has joined has all committed entries, whatever the backup holds.
-  if (!member.isReady && backup.state === "unasked") return askBackup(history, data);
-  const staleness = member.isReady ? undefined : stalenessOf(facts, data);
+  if (member.isReady) return allowElections(history, data);
+  if (backup.state === "unasked") return askBackup(history, data);
 
-  if (staleness === undefined || mayLead(data, staleness)) {
-    if (history.kind !== "behind") return { action: "require", index: 0 };
-    return history.generation
-      ? recordUncompared(history, data)
-      : { action: "record", history: { kind: "in sync" } };
-  }
+  const staleness = stalenessOf(facts, data);
+  if (staleness === undefined || mayLead(data, staleness)) return allowElections(history, data);
 
   const index = staleness.requiredIndex;
   if (member.requiredIndex !== index) return { action: "require", index };
 
-  const needsOperator = !member.hasLeader && nowMs - member.sinceMs >= peerWaitMs;
+  const needsOperator = !member.hasLeader && facts.nowMs - member.sinceMs >= peerWaitMs;
   if (!needsOperator) return { action: "watch", forMs: leaderPollMs };
+
+  // The verdict is recorded before it is reported, so that it survives a restart without the backup.
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };
   return { action: "watch", forMs: leaderPollMs, stale: staleness.reason };
+}
+
+/** Takes two steps if the data was recorded as stale: the first withdraws that record. */
+function allowElections(history: HistoryState, data: VoterData): Step {
+  if (history.kind !== "behind") return { action: "require", index: 0 };
+
+  // "In sync" would forget a generation that the next upload has to start.
+  if (history.generation !== undefined) return recordUncompared(history, data);
+  return { action: "record", history: { kind: "in sync" } };
 }
 
 function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness): boolean {
@@ -141,24 +180,20 @@ function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness):
   return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
 
-/** Decides what a leader that is not in sync does before its first upload. It has served since its start, and now has `revision`. */
+/**
+ * Decides what a leader that is not in sync does before its first upload. It has been serving, so it may have accepted writes.
+ * @param revision The member's revision now, which may be above its revision in the comparison.
+ */
 export function decideUpload(upload: PendingUpload, revision: number): Step {
   const { history, comparison, isSoleVoter } = upload;
-  const { staleness, related } = comparison;
-
-  // Unless the data was chosen over the backup, a history with later revisions stays current beside the member's.
-  const replacesAll = history.generation?.isChosen === true && staleness === undefined;
-  const replaced = related.filter((one) => replacesAll || one.revision < upload.revision);
-  const generation = history.generation && {
-    id: history.generation.id,
-    replaces: replaced.map(({ end }) => end),
-  };
+  const { staleness } = comparison;
+  const generation = generationToStart(upload);
   if (staleness === undefined) return { action: "upload", generation };
 
   // The end of a lease is not a write that could be lost: in the backup, that lease ends too.
   const isIdle = history.since !== undefined && revision - upload.leaseEnds <= history.since.idleRevision;
   if (isSoleVoter && isIdle) {
-    // The next start waits or keeps the data, as if the backup had responded in time.
+    // The member restarts, and then waits or keeps the data, as if the backup had responded in time.
     const since = { ...history.since, idleRevision: revision };
     const verdict = {
       kind: "behind",
@@ -167,26 +202,39 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
       staleness,
       isSoleVoter,
     } as const;
-    return { action: "close", next: { state: "closed" }, history: verdict };
+    return restartWith(verdict);
   }
 
   // Both sides have acknowledged writes, and the clients depend on this one. It continues, but must not repeat the other's revisions.
+  // Only a sole voter can bump, and only while it starts.
   const { reason, backupRevision } = staleness;
   const warning: Warning = { kind: "forked", reason };
-  if (isSoleVoter && !isFarAbove(revision, backupRevision)) {
-    return {
-      action: "close",
-      next: { state: "closed" },
-      history: { kind: "forked", backupRevision },
-      warning,
-    };
-  }
+  const mustBump = isSoleVoter && !isFarAbove(revision, backupRevision);
+  if (mustBump) return { ...restartWith({ kind: "forked", backupRevision }), warning };
+
   return { action: "upload", generation, warning };
 }
 
-const revisionOf = ({ related }: Comparison): number =>
+/** Returns the member's pending generation, if it has one, with the ends of the histories that it replaces. */
+function generationToStart({ history, comparison, revision }: PendingUpload): Generation | undefined {
+  if (history.generation === undefined) return undefined;
+
+  // Unless the data was chosen over the backup, a history with later revisions stays current beside the member's.
+  const { id, isChosen } = history.generation;
+  const replacesAll = isChosen && comparison.staleness === undefined;
+  const replaced = comparison.related.filter((other) => replacesAll || other.revision < revision);
+  return { id, replaces: replaced.map(({ end }) => end) };
+}
+
+function restartWith(history: HistoryState): CloseStep {
+  return { action: "close", next: { state: "closed" }, history };
+}
+
+/** The highest revision in this cluster's histories in the backup; 0 if there is none. */
+const highestRevisionOf = ({ related }: Comparison): number =>
   Math.max(0, ...related.map(({ revision }) => revision));
 
+/** Where the data ended when it was last in sync. The first record stays, because later writes would hide that the backup was ahead. */
 const endOf = (history: HistoryState, { index, revision }: VoterData): UncomparedEnd =>
   history.since ?? { index, revision, idleRevision: revision };
 

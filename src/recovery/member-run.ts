@@ -9,7 +9,7 @@ import type { Failed, MemberState, PendingUpload, Removed, Serving } from "./fac
 import type { MemberHooks, RecoveringMember, RecoveryHost } from "./host.ts";
 
 /** A hook that waits for the loop. */
-interface Pause<Question, Verdict> {
+interface WaitingHook<Question, Verdict> {
   readonly question: Question;
   readonly verdict: PromiseWithResolvers<Verdict>;
 }
@@ -21,8 +21,8 @@ export class MemberRun<Member extends RecoveringMember> {
   /** The result of a start that has not led to a running member. */
   #outcome: MemberState | undefined;
   readonly #starting: Promise<void>;
-  #beforeRaft: Pause<VoterData, BackupCheck> | undefined;
-  #beforeUpload: Pause<PendingUpload, Generation | undefined> | undefined;
+  #beforeRaft: WaitingHook<VoterData, BackupCheck> | undefined;
+  #beforeUpload: WaitingHook<PendingUpload, Generation | undefined> | undefined;
   #data: VoterData | undefined;
   #requiredIndex = 0;
   #sinceMs = 0;
@@ -90,7 +90,7 @@ export class MemberRun<Member extends RecoveringMember> {
     member.started.then(onReady, (error: unknown) => end(failedWith(error, true)));
   }
 
-  #pause<Verdict>({ verdict }: Pause<unknown, Verdict>): Promise<Verdict> {
+  #pause<Verdict>({ verdict }: WaitingHook<unknown, Verdict>): Promise<Verdict> {
     if (this.#isClosed) verdict.reject(closingError());
     this.#notify();
     return verdict.promise;
