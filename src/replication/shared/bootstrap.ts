@@ -14,8 +14,9 @@ import { foldMembers, type JoinPlan, planJoin, storedMembers } from "./members.t
 import { decodeRecord, firstRecord } from "./record.ts";
 import { settleMove, showsRestore } from "./restore.ts";
 import { type RetryOptions, retrying } from "./retry.ts";
-import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
+import { SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
 import { progressReporter } from "./snapshots.ts";
+import { checkCluster } from "./store-caller.ts";
 
 /** The response to a read is decoded in one event-loop iteration, which takes more than 10 ms for 1 MiB of small entries. */
 const readBytesMax = 256 * 1024;

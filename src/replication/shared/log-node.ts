@@ -109,7 +109,7 @@ export class LogNode {
   #heartbeat: { readonly message: Message; ticks: number } | undefined;
   #ticksUntilClaim = 0;
   #ticksUntilJoin = 0;
-  /** Ticks since the latest sign of a leader, including a change of the store's `pulse`. */
+  /** Ticks since this member last saw a leader act, which includes a change of the store's `pulse`. */
   #quietTicks = 0;
   #pulse = "";
   /** If the log ends in one of these terms, this member claims it without waiting. */

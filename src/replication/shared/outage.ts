@@ -1,6 +1,8 @@
 /**
  * Decides whether an outage affects only this member. Its clients should then move on to another member. Otherwise they have
  * nowhere to go, and should wait. The verdict never affects safety.
+ *
+ * The outage is local if a leader keeps using the store while this member has no leader, or if this member reaches nothing at all.
  */
 
 export interface OutageConfig {
@@ -12,8 +14,8 @@ export interface OutageConfig {
 export class Outage {
   readonly #config: OutageConfig;
   #ticks = 0;
-  /** The first and the latest tick of an uninterrupted series of signs that a leader is using the store. */
-  #signs: { readonly first: number; readonly latest: number } | undefined;
+  /** The period in which `leaderProgressed` was called at least once per election timeout, while this member had no leader. */
+  #leaderProgress: { readonly firstTick: number; readonly latestTick: number } | undefined;
   /** For how long neither the store nor any peer has responded. */
   #silentTicks = 0;
 
@@ -21,18 +23,24 @@ export class Outage {
     this.#config = config;
   }
 
-  /** The signs must last, because the members do not all notice the end of a common outage at the same time. */
   get isLocal(): boolean {
     const { electionTicks, requestTicks } = this.#config;
-    const { first = 0, latest = 0 } = this.#signs ?? {};
-    return latest - first >= electionTicks || this.#silentTicks >= requestTicks;
+    const { firstTick = 0, latestTick = 0 } = this.#leaderProgress ?? {};
+
+    // The progress must last, because the members do not all notice the end of a common outage at the same time.
+    const othersHaveLeader = latestTick - firstTick >= electionTicks;
+    const isIsolated = this.#silentTicks >= requestTicks;
+    return othersHaveLeader || isIsolated;
   }
 
+  /** Call once per heartbeat interval. */
   tick(hasLeader: boolean): void {
     this.#ticks++;
     this.#silentTicks++;
-    if (hasLeader || this.#ticks - (this.#signs?.latest ?? 0) > this.#config.electionTicks)
-      this.#signs = undefined;
+
+    const ticksWithoutProgress = this.#ticks - (this.#leaderProgress?.latestTick ?? 0);
+    const hasProgressEnded = ticksWithoutProgress > this.#config.electionTicks;
+    if (hasLeader || hasProgressEnded) this.#leaderProgress = undefined;
   }
 
   /** Call while the store responds or no other member is listed, and for each message from a peer. */
@@ -40,10 +48,13 @@ export class Outage {
     this.#silentTicks = 0;
   }
 
-  /** Call when another member has completed a call as the leader. Returns true for the first sign of a series. */
+  /**
+   * Call when a new record or a heartbeat shows that another member has completed a call to the store as the leader.
+   * Returns true if that starts a period of progress.
+   */
   leaderProgressed(): boolean {
-    const isFirst = this.#signs === undefined;
-    this.#signs = { first: this.#signs?.first ?? this.#ticks, latest: this.#ticks };
-    return isFirst;
+    const earlier = this.#leaderProgress;
+    this.#leaderProgress = { firstTick: earlier?.firstTick ?? this.#ticks, latestTick: this.#ticks };
+    return earlier === undefined;
   }
 }

@@ -1,4 +1,17 @@
-/** `ReplicatedLog` on an external store: connects a `LogNode` to the store, the peers and the state machine. */
+/**
+ * `ReplicatedLog` for `--shared-log`, which keeps the log in an external database, the *store*. An entry is committed once the store has
+ * it, so there is no quorum. The leader appends, and the other members forward their proposals to it and read the store.
+ *
+ * The protocol is in `LogNode`, the *node*, which does no I/O. This class drives it as etcd drives Raft's `RawNode`: every event is an
+ * input to the node, after which `#handleReady` takes the node's outputs and carries them out.
+ *
+ *     proposals, reads, peer messages ──►           ──► a call to the store (`StoreCaller`)
+ *     ticks, results of calls ──────────►  LogNode  ──► messages to peers
+ *     progress of the state machine ────►           ──► committed entries, and confirmed reads
+ *
+ * A proposal waits in `#queue` until there is a leader, and then in `#submitted` until it is applied. It is appended in the term in
+ * which it was submitted, or never. So when a later term starts, the remaining ones can safely go back into the queue.
+ */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -29,20 +42,22 @@ import { ProposalQueue } from "../proposal-queue.ts";
 import { SharedLogAdmission, type SharedLogAdmissionOptions } from "./admission.ts";
 import { ConfirmedReads } from "./confirmed-reads.ts";
 import { problemOf } from "./forwarded-entries.ts";
-import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
+import type { LogNode, Mismatch } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
-import { CorruptLogError, type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { CorruptLogError, type LogStore } from "./log-store.ts";
 import { departure, idsAfter, notOnSharedLog, removedBy, SharedMembers, sharesUrl } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
-import { settleMove, showsRestore } from "./restore.ts";
 import { SnapshotPublisher } from "./snapshots.ts";
+import { StoreCaller } from "./store-caller.ts";
 import { StoreMonitor } from "./store-monitor.ts";
 
 /** The leader removes a member that has not responded for this long. */
 const silentMemberMs = 5 * 60_000;
-/** Minimum interval between two warnings about failing calls. */
-const warnIntervalMs = 5000;
+/** A member whose data is older than this is behind. */
+const behindAfterMs = 1000;
+/** A member that finds no leader warns after this many election timeouts, and then at this interval. */
+const leaderlessWarning = { after: 3, every: 30 };
 
 interface SharedLogSettings extends Timing {
   /** The log grows by at least this much between two snapshots. */
@@ -81,58 +96,67 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   readonly #machine: StateMachine;
   readonly #listener: LogListener;
   readonly #queue: ProposalQueue;
+  readonly #caller: StoreCaller;
+  /** Linearizable reads, each of which waits for the next call to the store. */
   readonly #reads: ConfirmedReads;
+  /** Adds this process to the member list. No client's proposal is submitted until that is complete. */
   readonly #admission: SharedLogAdmission;
   readonly #snapshots: SnapshotPublisher;
   readonly #peerSet: PeerSet;
+  /** The pending leadership transfers. Each checks whether it has ended when the leader or the members change. */
+  readonly #transfers = new Set<() => void>();
   /** The leader and term that the listener was last notified of. */
   #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
   /** The latest term whose first entry is applied. */
   #appliedTerm = 0 as Term;
   /** All entries that were committed at this time are applied. Wall-clock time, which continues while the host is suspended. */
   #caughtUpMs = Number.NEGATIVE_INFINITY;
-  /** When the latest completed call to the store started. */
-  #completedCallMs = 0;
   /** The queue's entries that were submitted in `term`. Completed ones are removed on each tick. */
   #submitted = { term: 0 as Term, entries: [] as Entry[] };
-  #receivedBytes = 0;
   /** Since when the state machine has applied backpressure. */
   #pausedSinceMs: number | undefined;
-  /** A success does not reset this time: on a full disk, reads succeed between the failing appends. */
-  #nextWarningMs = Number.NEGATIVE_INFINITY;
-  /** Whether the current outage of the store has been logged. */
-  #hasWarned = false;
-  /** Called on each change of the leader or the members. */
-  readonly #leaderWatchers = new Set<() => void>();
   #leaderlessTicks = 0;
   #tickTimer: Timer | undefined;
-  #isScheduled = false;
-  #isRunning = false;
-  #needsRerun = false;
+  /** Handling the node's outputs can cause new inputs, for example when an entry is applied. `#run` must then go round again. */
+  #loop: "idle" | "running" | "must rerun" = "idle";
+  #isRunScheduled = false;
   #isStopped = false;
 
   constructor(options: SharedLogOptions, machine: StateMachine, listener: LogListener) {
-    const { node, clock, logger, peers, settings } = options;
+    const { node, bulkStore, clock, logger, peers, settings } = options;
     const { cluster, proposals } = machine;
     this.#options = options;
     this.#node = node;
     this.#machine = machine;
     this.#listener = listener;
     this.#status = { leader: noMember, term: node.last.term, sinceMs: clock.monotonicMs() };
+
     this.#queue = new ProposalQueue({
       ...settings,
       machine,
       clock,
-      submit: (batch) => this.#admission.isComplete && this.#submitQueued(batch),
+      submit: (batch) => this.#submitQueued(batch),
       onPace: () => this.#run(),
     });
     this.#reads = new ConfirmedReads(machine, clock);
     this.#admission = new SharedLogAdmission({ ...options, proposals, listener });
+
+    const { displayName } = bulkStore;
+    const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), displayName);
+    const monitor = new StoreMonitor(displayName, metrics, clock);
+    this.dependency = monitor;
+    this.#caller = new StoreCaller({ ...options, cluster, monitor, run: (input) => this.#run(input) });
+
     const logBytesMin = settings.logBytesMax;
-    const { bulkStore: store } = options;
-    const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), store.displayName);
-    this.dependency = new StoreMonitor(store.displayName, metrics, clock);
-    this.#snapshots = new SnapshotPublisher({ store, machine, clock, logger, metrics, logBytesMin });
+    this.#snapshots = new SnapshotPublisher({
+      store: bulkStore,
+      machine,
+      clock,
+      logger,
+      metrics,
+      logBytesMin,
+    });
+
     const removalDelayMs = 2 * electionTimeoutMs(settings);
     this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs, ownUrls: options.plan.peerUrls });
     this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });
@@ -192,9 +216,11 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   proposeAsLeader(entry: Entry): boolean {
-    if (this.#isStopped || !this.isLeader || !this.#submit([entry])) return false;
-    this.#runSoon();
-    return true;
+    if (this.#isStopped || !this.isLeader) return false;
+
+    const isSubmitted = this.#submit([entry]);
+    if (isSubmitted) this.#runSoon();
+    return isSubmitted;
   }
 
   readIndex(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
@@ -202,13 +228,19 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       failed(this.#isStopped ? errors.stopped() : errors.noLeader());
       return;
     }
-    this.#reads.add(this.#node.requestRead(), { ready, failed }, needsState);
+
+    const round = this.#node.requestRead();
+    this.#reads.add(round, { ready, failed }, needsState);
     this.#runSoon();
   }
 
   verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void {
     const { term } = this;
-    const confirmed = () => (this.isLeader && this.term === term ? ready() : failed(errors.notLeader()));
+    const confirmed = () => {
+      const isStillLeader = this.isLeader && this.term === term;
+      if (isStillLeader) ready();
+      else failed(errors.notLeader());
+    };
     this.readIndex(confirmed, failed, needsState);
   }
 
@@ -219,15 +251,21 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       if (successor !== undefined) await this.#transfer(successor, electionTimeoutMs(settings));
       return;
     }
+
     if (!this.isLeader) throw errors.notLeader();
     if (this.#machine.cluster.member(target) === undefined) throw errors.badLeaderTransferee();
-    if (!(await this.#transfer(target, requestTimeoutMs(settings)))) throw errors.timeoutLeaderTransfer();
+
+    const hasTransferred = await this.#transfer(target, requestTimeoutMs(settings));
+    if (!hasTransferred) throw errors.timeoutLeaderTransfer();
   }
 
+  /** Removes this member from the list before a shutdown. If that fails, the leader removes it after `silentMemberMs`. */
   async leave(): Promise<void> {
     if (!this.#admission.isComplete || !this.#node.isConnected) return;
     this.#admission.isLeaving = true;
-    // A read settles a recent promotion, which a successor without data would have to take for a restore.
+
+    // If the database has just failed over, this read records that nothing was lost. A later member without data could not tell,
+    // and would have to assume a restore.
     await linearize(this).catch(() => {});
     await this.reconfiguration.remove(this.#machine.cluster.localId, departureContext).catch(() => {});
     await this.transferLeadership();
@@ -235,23 +273,35 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   /** Resolves to whether `target` became the leader in time. */
   #transfer(target: MemberId, timeoutMs: number): Promise<boolean> {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+
+    const end = () => {
+      timer.cancel();
+      this.#transfers.delete(check);
+      resolve(this.leader === target);
+    };
+    const check = () => {
+      if (this.#hasTransferEnded(target)) end();
+    };
+    const timer = this.#options.clock.after(timeoutMs, end);
+    this.#transfers.add(check);
+
+    this.#node.transferLeadership(target);
+    this.#run();
+    check();
+    return promise;
+  }
+
+  #hasTransferEnded(target: MemberId): boolean {
     const { cluster } = this.#machine;
-    return new Promise((resolve) => {
-      const end = () => {
-        timer.cancel();
-        this.#leaderWatchers.delete(check);
-        resolve(this.leader === target);
-      };
-      // A member that has left gets no heartbeat from its successor.
-      const isFutile = () =>
-        cluster.isRemoved(target) || (cluster.isRemoved(cluster.localId) && !this.isLeader);
-      const check = () => (this.leader === target || this.#isStopped || isFutile()) && end();
-      const timer = this.#options.clock.after(timeoutMs, end);
-      this.#leaderWatchers.add(check);
-      this.#node.transferLeadership(target);
-      this.#run();
-      check();
-    });
+
+    // A member that has left gets no heartbeat from its successor, so it would never see the transfer succeed.
+    const hasLeft = cluster.isRemoved(cluster.localId) && !this.isLeader;
+    return this.leader === target || this.#isStopped || cluster.isRemoved(target) || hasLeft;
+  }
+
+  #checkTransfers(): void {
+    for (const check of this.#transfers) check();
   }
 
   readCommitted(after: RaftIndex): Promise<LogReader> {
@@ -268,7 +318,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   timeoutError(startMs: number): EtcdError {
     const { leader, sinceMs } = this.#status;
     if (!this.#node.isConnected) return errors.timeoutDueToConnectionLost();
-    return leader !== noMember && startMs < sinceMs ? errors.timeoutDueToLeaderFail() : errors.timeout();
+
+    const hasNewLeader = leader !== noMember && startMs < sinceMs;
+    return hasNewLeader ? errors.timeoutDueToLeaderFail() : errors.timeout();
   }
 
   stop(): void {
@@ -277,7 +329,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#queue.stop();
     void this.#snapshots.stop();
     this.#reads.failBefore(Number.POSITIVE_INFINITY, errors.stopped);
-    for (const check of this.#leaderWatchers) check();
+    this.#checkTransfers();
   }
 
   async close(): Promise<void> {
@@ -292,16 +344,22 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   receive(message: Message): void {
     if (this.#isStopped || message.to !== this.#machine.cluster.localId) return;
     const valid = message.type === MessageType.prop ? this.#withValidEntries(message) : message;
-    // A join must not displace a running member that has the same peer URL.
-    if (valid.vote !== noMember && removedBy(valid.entries).some((id) => this.#node.isAlive(id))) return;
+
+    // A process that joins puts its ID in `vote`, and proposes to remove any member with its peer URL. That one may still be running.
+    const isJoin = valid.vote !== noMember;
+    const displacesLiveMember = isJoin && removedBy(valid.entries).some((id) => this.#node.isAlive(id));
+    if (displacesLiveMember) return;
+
     this.#node.step(valid);
     this.#runSoon();
   }
 
+  /** An entry whose apply throws would stop every member, at each replay of the log. */
   #withValidEntries(message: Message): Message {
     const problems = message.entries.map(problemOf);
     const error = problems.find((problem) => problem !== undefined);
     if (error === undefined) return message;
+
     const fields = { "remote-peer-id": formatId(message.from), error };
     this.#options.logger.warn("dropped invalid proposals from a peer", fields);
     return { ...message, entries: message.entries.filter((_, at) => problems[at] === undefined) };
@@ -341,8 +399,11 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   leaderEntryApplied(term: Term): void {
     if (term === this.#appliedTerm) return;
     this.#appliedTerm = term;
+
+    // What an earlier term has not appended by now is certain not to be in the log.
     if (this.#submitted.term < term) this.#queue.requeue(this.#takeUnapplied());
     this.#listener.proposalsLost(term);
+
     if (this.isLeader && term === this.term) this.#listener.leaderReady();
   }
 
@@ -350,189 +411,183 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#node.setMembers(this.#machine.cluster.members().map(({ id }) => id));
     this.#peerSet.sync();
     this.#listener.statusChanged();
-    for (const check of this.#leaderWatchers) check();
+    this.#checkTransfers();
   }
 
   setBackpressure(isOn: boolean): void {
-    this.#pausedSinceMs = isOn ? (this.#pausedSinceMs ?? this.#options.clock.monotonicMs()) : undefined;
+    if (isOn) this.#pausedSinceMs ??= this.#options.clock.monotonicMs();
+    else this.#pausedSinceMs = undefined;
+
     this.#node.setPaused(isOn);
     if (!isOn) this.#runSoon();
   }
 
   isBehind(): boolean {
-    return this.lagMs > 1000;
+    return this.lagMs > behindAfterMs;
   }
 
-  // The loop.
+  // Proposals.
 
+  /** Passes entries to the node. Returns false if there is no leader. */
   #submit(batch: readonly Entry[]): boolean {
-    if (!this.#node.propose(batch)) return false;
-    this.#machine.proposals.sent(batch, this.term);
-    return true;
+    const isAccepted = this.#node.propose(batch);
+    if (isAccepted) this.#machine.proposals.sent(batch, this.term);
+    return isAccepted;
   }
 
-  /** While entries of an earlier term are in doubt, later ones wait, so that the order is kept. */
+  /** Takes a batch from the queue. Returns false if it must stay there. */
   #submitQueued(batch: readonly Entry[]): boolean {
+    if (!this.#admission.isComplete) return false;
+
     if (this.#isCutOff) {
       this.#machine.proposals.failEntries(batch, errors.noLeader);
       return true;
     }
+
+    // Entries of an earlier term may have to be submitted again. Later ones wait for them, so that the order is kept.
     const submitted = this.#submitted;
-    if ((submitted.term !== this.term && submitted.entries.length > 0) || !this.#submit(batch)) return false;
+    const awaitsEarlierTerm = submitted.term !== this.term && submitted.entries.length > 0;
+    if (awaitsEarlierTerm) return false;
+
+    const isSubmitted = this.#submit(batch);
+    if (!isSubmitted) return false;
+
     submitted.term = this.term;
     for (const entry of batch) submitted.entries.push(entry);
     return true;
   }
 
+  /** Empties `#submitted`, and returns those of its entries that a caller still waits for. */
   #takeUnapplied(): Entry[] {
     const { proposals } = this.#machine;
     const isUnapplied = (entry: Entry) => proposals.isWanted(entry) && !(entry.decoded as Proposal).isApplied;
     return this.#submitted.entries.splice(0).filter(isUnapplied);
   }
 
-  /** Whether this member cannot use the store, although its peers may. */
+  /** Whether this member cannot use the store, although its peers may. Its requests fail at once, so that clients try a peer. */
   get #isCutOff(): boolean {
     return !this.#node.isConnected && this.#node.outage === "member";
   }
 
+  // The loop.
+
   /** Batches the proposals, reads and messages of this event-loop iteration. */
   #runSoon(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
+    if (this.#isRunScheduled) return;
+
+    this.#isRunScheduled = true;
     this.#options.clock.nextIteration(() => {
-      this.#isScheduled = false;
+      this.#isRunScheduled = false;
       this.#run();
     });
   }
 
-  /** Passes `input` to the node, and processes the node's outputs. Any error is fatal. */
+  /**
+   * Handles the node's outputs until there are no more. Any error stops the member.
+   * @param input Runs first. Only timers and completed calls pass one, because a nested call would skip it.
+   */
   #run(input?: () => void): void {
     if (this.#isStopped) return;
-    this.#needsRerun = true;
-    if (this.#isRunning) return;
-    this.#isRunning = true;
+
+    const isNested = this.#loop !== "idle";
+    this.#loop = "must rerun";
+    if (isNested) return;
+
     try {
       input?.();
-      while (this.#needsRerun && !this.#isStopped) {
-        this.#needsRerun = false;
+      while (this.#loop === "must rerun" && !this.#isStopped) {
+        this.#loop = "running";
         this.#handleReady();
       }
     } catch (error) {
-      // The startup bypasses a corrupt record with a snapshot.
-      if (error instanceof CorruptLogError)
-        this.#listener.failed(new RestartError(error.message, this.#admission.lostPosition));
-      else this.#listener.failed(toError(error));
+      this.#fail(error);
     } finally {
-      this.#isRunning = false;
+      this.#loop = "idle";
     }
   }
 
-  /** The next call starts before entries are applied, so that the store works in the meantime. */
+  #fail(error: unknown): void {
+    // A restart gets past a corrupt record, because it loads a snapshot.
+    const mayRestart = error instanceof CorruptLogError;
+    const { lostPosition } = this.#admission;
+    this.#listener.failed(mayRestart ? new RestartError(error.message, lostPosition) : toError(error));
+  }
+
   #handleReady(): void {
     this.#reportStatus();
     this.#admission.advance();
     this.#queue.flush();
+
     const { call, messages, entries, confirmed, mismatch } = this.#node.ready();
     if (mismatch) throw this.#errorFor(mismatch);
-    if (call) this.#start(call);
+
+    // The next call starts before entries are applied, so that the store works in the meantime.
+    if (call) {
+      if (call.kind !== "read") this.#snapshots.appended(call.record.data.length);
+      this.#caller.start(call);
+    }
     if (messages.length > 0) this.#options.peers.send(messages);
+
+    // The listener must learn of a step-down before a read completes.
     this.#reportStatus();
     this.#machine.apply(entries);
-    if (!confirmed) return;
-    const callMs = this.#completedCallMs;
-    this.#machine.whenApplied(confirmed.index, () => {
-      this.#caughtUpMs = callMs;
+    if (confirmed) this.#confirm(confirmed.round, confirmed.index);
+  }
+
+  /** The call with the number `round` has found that the log ends at `index`. */
+  #confirm(round: number, index: RaftIndex): void {
+    const callStartMs = this.#caller.completedCallStartMs;
+    this.#machine.whenApplied(index, () => {
+      this.#caughtUpMs = callStartMs;
     });
-    this.#reads.confirm(confirmed.round, confirmed.index);
+    this.#reads.confirm(round, index);
   }
 
-  #start(call: StoreCall): void {
-    const { store } = this.#options;
-    const node = this.#node;
-    const failed = (error: Error) => this.#run(() => this.#callFailed(error));
-    const startMs = this.#options.clock.wallMs();
-    const completed = (input: () => void) =>
-      this.#run(() => {
-        this.#completedCallMs = startMs;
-        if (this.#hasWarned) this.#options.logger.info("the shared log is available again");
-        this.#hasWarned = false;
-        input();
-      });
-    if (call.kind === "read") {
-      this.dependency
-        .measure(call, this.#read(call.after))
-        .then((read) => completed(() => node.readCompleted(read)), failed);
-      return;
-    }
-    const { kind, record, previousTerm } = call;
-    this.#snapshots.appended(record.data.length);
-    if (kind === "repair" && record.lastIndex === node.last.index) {
-      const advice =
-        "to restore the database instead, stop all members, restore it, and run `etclite utl mark-restored`";
-      const fields = { "last-index": record.lastIndex, advice };
-      this.#options.logger.warn("appending again the entries that the shared log has lost", fields);
-    }
-    this.dependency
-      .measure(call, store.append(record, previousTerm))
-      .then((ok) => completed(() => node.appendCompleted(ok)), failed);
-  }
-
-  /** Another cluster's log counts as an outage: it may have been created by accident, and this member may hold the only data. */
-  async #read(after: RaftIndex): Promise<LogRead> {
-    const { store, readBytesMax } = this.#options;
-    const read = await readAfter(store, after, readBytesMax, this.isLeader);
-    checkCluster(store, read.clusterId, this.#machine.cluster.id);
-    if (read.move === undefined) return read;
-    // After a promotion, the node compares the log with what this member has applied.
-    await settleMove(this.#options, (tail) => showsRestore(tail, after));
-    return this.#read(after);
-  }
-
-  /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
-  #callFailed(error: Error): void {
-    if (!(error instanceof LogStoreError) || error instanceof CorruptLogError) throw error;
-    const { clock, logger } = this.#options;
-    const nowMs = clock.monotonicMs();
-    if (nowMs >= this.#nextWarningMs) {
-      this.#nextWarningMs = nowMs + warnIntervalMs;
-      this.#hasWarned = true;
-      logger.warn("the shared log is unavailable; retrying", { error: error.message });
-    }
-    this.#node.callFailed();
-  }
-
+  /** The log no longer continues this member's data. Either error restarts the member, which then loads a snapshot. */
   #errorFor(mismatch: Mismatch): RestartError {
     const { index, term } = this.#node.last;
     const { lostPosition } = this.#admission;
-    if (mismatch === "trimmed")
+    if (mismatch === "trimmed") {
       return new RestartError(`the shared log has been trimmed past entry ${index}`, lostPosition);
+    }
+
+    // Clients may have seen this revision and term, so the restarted member first moves the cluster past them.
     const { revision } = this.#machine.storage.store;
+    const lost = {
+      revision: Math.max(revision, lostPosition?.revision ?? 0) as Revision,
+      term: Math.max(term, lostPosition?.term ?? 0) as Term,
+    };
     return new DivergedError(
       `the shared log has lost entries that this member has applied, up to index ${index} and revision ${revision}: ` +
         "the database has failed over to a lagging replica, or was restored",
-      {
-        revision: Math.max(revision, lostPosition?.revision ?? 0) as Revision,
-        term: Math.max(term, lostPosition?.term ?? 0) as Term,
-      },
+      lost,
     );
   }
 
+  /** Notifies the listener if the leader or its term has changed. */
   #reportStatus(): void {
     this.dependency.setAvailable(this.#node.isConnected);
+
     const { leader, term } = this;
-    const before = this.#status;
-    if (leader === before.leader && (leader === noMember || term === before.term)) return;
+    const hasOtherLeader = leader !== this.#status.leader;
+    const isReelected = leader !== noMember && term !== this.#status.term;
+    if (!hasOtherLeader && !isReelected) return;
+
     const { clock, logger, metrics } = this.#options;
     this.#status = { leader, term, sinceMs: clock.monotonicMs() };
     if (leader !== noMember) metrics.leaderChanges.inc();
+
     const role = this.isLeader ? "leader" : "follower";
     logger.info(`${formatId(this.#machine.cluster.localId)} became ${role} at term ${term}`, {
       leader: formatId(leader),
     });
+
     this.#queue.resetWindow();
     this.#listener.statusChanged();
-    for (const check of this.#leaderWatchers) check();
+    this.#checkTransfers();
   }
+
+  // Ticks, once per heartbeat interval.
 
   #scheduleTick(): void {
     const { clock, settings } = this.#options;
@@ -542,13 +597,56 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     });
   }
 
-  /** With a working store, a member would have claimed the log by now if it were not for a leader that it cannot reach. */
+  #tick(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+
+    this.#caller.reportProgress();
+    this.#node.tick();
+    this.#reportStatus();
+
+    this.#stayCaughtUp();
+    this.#expireRequests();
+    this.#listener.tick(nowMs);
+
+    const isLeaderReady = this.isLeader && this.#appliedTerm === this.term;
+    this.#snapshots.tick(isLeaderReady, nowMs);
+
+    this.#reportMissingLeader();
+    this.#transferIfStalled();
+    this.#removeSilentMembers();
+  }
+
+  /** An idle member rarely calls the store. The leader's heartbeats show that it misses nothing. */
+  #stayCaughtUp(): void {
+    const { clock, settings } = this.#options;
+    const isIdle = this.#machine.appliedIndex >= this.commitIndex && this.#pausedSinceMs === undefined;
+    const followsLeader = this.leader !== noMember && this.#node.isConnected;
+    const wasCaughtUp = this.lagMs < electionTimeoutMs(settings);
+    if (isIdle && followsLeader && wasCaughtUp) this.#caughtUpMs = clock.wallMs();
+  }
+
+  #expireRequests(): void {
+    const { settings } = this.#options;
+    this.#submitted.entries = this.#takeUnapplied();
+
+    if (this.#isCutOff) {
+      this.#machine.proposals.failEntries(this.#takeUnapplied(), errors.timeoutDueToConnectionLost);
+      this.#reads.failBefore(Number.POSITIVE_INFINITY, errors.noLeader);
+    }
+    this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
+  }
+
+  /** With a working store, this member would have become the leader by now, if it were not for a leader that it cannot reach. */
   #reportMissingLeader(): void {
     const { settings, logger, plan } = this.#options;
     const { cluster, appliedIndex } = this.#machine;
     const isMissing = this.leader === noMember && this.#node.isConnected && appliedIndex >= this.commitIndex;
     this.#leaderlessTicks = isMissing ? this.#leaderlessTicks + 1 : 0;
-    if (this.#leaderlessTicks % (30 * settings.electionTicks) !== 3 * settings.electionTicks) return;
+
+    const tickOfInterval = this.#leaderlessTicks % (leaderlessWarning.every * settings.electionTicks);
+    const isDue = tickOfInterval === leaderlessWarning.after * settings.electionTicks;
+    if (!isDue) return;
+
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     const problem = others.some((member) => sharesUrl(member, plan.peerUrls))
       ? "waiting for the member with the same peer URL to stop; to run both, give each its own --initial-advertise-peer-urls"
@@ -556,45 +654,21 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     logger.warn(`not ready: ${problem}`, { "remote-peer-urls": others.flatMap(({ peerUrls }) => peerUrls) });
   }
 
-  #tick(): void {
-    const { clock, settings, logger, store } = this.#options;
-    const node = this.#node;
-    const nowMs = clock.monotonicMs();
-    if (store.receivedBytes !== this.#receivedBytes) node.callProgressed();
-    this.#receivedBytes = store.receivedBytes;
-    node.tick();
-    this.#reportStatus();
-    // While the log is idle, the leader's heartbeats show that this member misses nothing.
-    const isIdle = this.#machine.appliedIndex >= this.commitIndex && this.#pausedSinceMs === undefined;
-    if (isIdle && this.leader !== noMember && node.isConnected && this.lagMs < electionTimeoutMs(settings))
-      this.#caughtUpMs = clock.wallMs();
-    this.#submitted.entries = this.#takeUnapplied();
-    if (this.#isCutOff) {
-      this.#machine.proposals.failEntries(this.#takeUnapplied(), errors.timeoutDueToConnectionLost);
-      this.#reads.failBefore(Number.POSITIVE_INFINITY, errors.noLeader);
-    }
-    this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
-    this.#listener.tick(nowMs);
-    this.#snapshots.tick(this.isLeader && this.#appliedTerm === this.term, nowMs);
-    this.#reportMissingLeader();
-    const { successor } = node;
-    if (successor !== undefined && this.stalledMs > requestTimeoutMs(settings))
-      node.transferLeadership(successor);
-    for (const id of node.silentMembers(Math.ceil(silentMemberMs / settings.tickMs))) {
+  /** A leader that cannot append holds up the writes of all members. */
+  #transferIfStalled(): void {
+    const { successor } = this.#node;
+    const isStalled = this.stalledMs > requestTimeoutMs(this.#options.settings);
+    if (isStalled && successor !== undefined) this.#node.transferLeadership(successor);
+  }
+
+  /** Only the leader finds any. A member that returns joins again. */
+  #removeSilentMembers(): void {
+    const { settings, logger } = this.#options;
+    const silentTicks = Math.ceil(silentMemberMs / settings.tickMs);
+
+    for (const id of this.#node.silentMembers(silentTicks)) {
       logger.warn("removing a member that has not responded for five minutes", { "member-id": formatId(id) });
-      node.propose([departure(id)]);
+      this.#node.propose([departure(id)]);
     }
   }
-}
-
-/** @throws LogStoreError, permanent, unless the log that was found in `store` belongs to the same cluster as this member's data. */
-export function checkCluster(store: LogStore, found: bigint | undefined, expected: bigint): void {
-  if (found === expected) return;
-  const contents = found === undefined ? "no log" : `the log of cluster ${formatId(found)}`;
-  throw new LogStoreError(
-    `${store.displayName} has ${contents}, but this member's data belongs to cluster ${formatId(expected)}: check --shared-log, ` +
-      "or restore the database. To join the cluster at that URL, start with an empty data directory. To keep this member's data, " +
-      "start it with --force-new-cluster and without --shared-log",
-    { isPermanent: true },
-  );
 }

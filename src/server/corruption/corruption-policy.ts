@@ -13,7 +13,6 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { retryDelayMs, transientMsMax } from "../../lib/runtime/confirm-read.ts";
-import type { Pause } from "../../lib/steps.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import type { MvccStore } from "../../state/mvcc/store.ts";
@@ -214,7 +213,7 @@ export class CorruptionPolicy implements EntryRejections {
     return this.#rejected.has(index);
   }
 
-  beforeRetry(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Pause {
+  beforeRetry(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Promise<void> | undefined {
     const finding = this.#findingOf(error.location);
     if (finding === undefined) return undefined;
     const wouldHalt = this.isSingleMember && this.#mayBeAcknowledged(index, error);
@@ -235,7 +234,7 @@ export class CorruptionPolicy implements EntryRejections {
     return index <= this.#options.replayedIndex && !wasKnown;
   }
 
-  reject(index: RaftIndex, error: BackendCorruptError): Pause {
+  reject(index: RaftIndex, error: BackendCorruptError): Promise<void> {
     if (!this.isSingleMember || this.#mayBeAcknowledged(index, error)) throw error;
     const record = { event: "rejected", index, location: error.location } as const;
     this.#load(record);

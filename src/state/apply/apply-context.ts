@@ -4,7 +4,6 @@ import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import type { Pause } from "../../lib/steps.ts";
 import type { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import type { ApplyState, MembershipState } from "../requests/apply-state.ts";
@@ -25,12 +24,12 @@ export interface EntryRejections {
    * Returns a promise after which the entry must be applied again, or undefined if `error` is final. `mayFail` is false if the
    * entry can only be applied in full, as on the peers.
    */
-  beforeRetry?(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Pause;
+  beforeRetry?(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Promise<void> | undefined;
   /**
-   * Rejects an entry. The result resolves when every later replay will reject it too.
+   * Rejects an entry. If that must be recorded, returns a promise that resolves when every later replay will reject it too.
    * @throws `error` if the entry must not be rejected.
    */
-  reject(index: RaftIndex, error: BackendCorruptError): Pause;
+  reject(index: RaftIndex, error: BackendCorruptError): Promise<void> | undefined;
 }
 
 export interface ApplyContext extends ApplyState, MembershipContext {
