@@ -80,6 +80,7 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "the preceding revision is restored":
         /, revision 3 [\s\S]*^First change not restored, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
       "the backup files are intact": /^All \d+ files are intact\.$/m,
+      "the replaced history is removed": /^Replaced: timeline [\s\S]*^Removed: timeline /m,
       "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
       "the restored data directory is intact": /^no problems found$/m,
       "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,

@@ -52,6 +52,67 @@ etclite ctl --user root:new user list`;
   return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
 }
 
+/** Stand-ins for the commands of a Debian host, and a configuration file. The deb suite runs the restores on the real package. */
+const debianHost = `mkdir -p etc lib/data backups
+cat > etc/etclite.yml <<END
+data-dir: lib/data
+backup-to: backups/continuous
+backup-delay: 1s
+listen-client-urls: http://127.0.0.1:2379
+advertise-client-urls: http://127.0.0.1:2379
+listen-peer-urls: http://127.0.0.1:2380
+initial-advertise-peer-urls: http://127.0.0.1:2380
+initial-cluster: default=http://127.0.0.1:2380
+END
+launch() { : > server.log; etclite --config-file etc/etclite.yml 2>> server.log & server=$!; }
+ready() { until curl -sf 127.0.0.1:2379/health > /dev/null; do kill -0 $server; sleep 0.2; done; }
+systemctl() {
+  case $1 in
+    start | enable) launch; ready ;;
+    stop | disable) kill $server; wait $server || true ;;
+  esac
+}
+runuser() { shift 3; "$@"; }
+journalctl() { tail -n 20 server.log; }
+install() { mkdir -p lib/data; }
+show() { echo "$1: $(etclite ctl get a --print-value-only)"; }
+write() {
+  revision=$(etclite ctl put a "$1" -w fields | sed -n 's/^"Revision" : //p')
+  until etclite utl backups --from backups/continuous | grep -q " to $revision,"; do sleep 0.5; done
+}
+`;
+
+function disasterRecovery(page: CodeBlocks): string {
+  /** Starts the member on an image of its disk from before the last write. */
+  const rollBack = `write 1
+systemctl stop; cp -a lib/data image; systemctl start
+write later
+systemctl stop; rm -r lib/data; mv image lib/data
+launch
+until grep -q to-keep-this-data server.log; do kill -0 $server; sleep 0.2; done`;
+
+  const script = `${debianHost}systemctl start
+write 1
+etclite ctl snapshot save backups/snapshot.db
+${page.take("ctl status", "journalctl")}
+${page.take("systemctl disable", "utl restore --config-file", "utl check")}show restored
+write 2
+${page.take("systemctl disable", "utl snapshot restore", "utl check")}show 'from the snapshot'
+write 1
+${page.take("--write-out table")}systemctl stop
+${page.take("force-new-cluster")}show forced
+${rollBack}
+${page.take("--replace")}ready; show replaced
+${rollBack}
+${page.take("keep-data")}ready; show kept
+${page.take("alarm disarm", "--dry-run", "repair --data-dir")}show repaired
+${page.take("readyz")}`;
+  return script
+    .replace(/\/etc\/etclite\b/g, "etc")
+    .replaceAll("/var/lib/etclite", "lib")
+    .replaceAll("/var/backups/etclite", "backups");
+}
+
 /** The real etcd serves what `age` and `etcdutl` have recovered. */
 function encryption(page: CodeBlocks): string {
   const urls = "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379";
@@ -264,15 +325,17 @@ export const guides: readonly Document[] = [
   {
     path: "docs/operations/disaster-recovery.md",
     workDir: "empty",
-    notRun: {
-      "systemctl disable": "the deb suite runs it",
-      "utl restore": "the deb suite runs it",
-      "utl snapshot restore": "the deb suite runs it",
-      "systemctl enable": "the deb suite runs it",
+    script: disasterRecovery,
+    expected: {
+      "the continuous backup is restored": /^Restored .*[\s\S]*^no problems found$[\s\S]*^restored: 1$/m,
+      "the snapshot is restored": /^from the snapshot: 1$/m,
+      "a forced member serves": /^\w+, started, default, .*\nforced: 1$/m,
+      "a stale member takes the backup": /^replaced: later$/m,
+      "a stale member keeps its data": /^kept: 1$/m,
+      "the old version of a key is compacted": /^compacted revision \d+$/m,
+      "the database is rebuilt": /^no data was lost$[\s\S]*^no data was lost$[\s\S]*^repaired: 1$/m,
+      "the member is ready": /^\[\+\]\S+ ok$/m,
     },
-    script: (page) =>
-      `${serverFunctions}start\netclite ctl put a 1\nstop\n${page.take("utl repair").replace("/var/lib/etclite/", "")}`,
-    expected: { "the database is rebuilt": /^no data was lost$/m },
   },
   {
     path: "docs/operations/grpc-proxy.md",
