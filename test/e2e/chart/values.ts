@@ -67,6 +67,7 @@ export const valueSets: Readonly<
         delay: "1s",
         snapshotInterval: "12h",
         retention: "48h",
+        recovery: "automatic",
         s3: { credentialsSecret: "s3", region: "us-east-1", endpoint: "https://s3.storage.svc:9000" },
       },
       extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/etc/s3-ca/ca.crt" }],
