@@ -167,7 +167,9 @@ jobs:
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: proof
-          path: dist/release
+          path: dist/proof
+      - name: Take only the report, so that the proof cannot replace an artifact
+        run: cp dist/proof/PROOF.json dist/proof/PROOF.md dist/release/
       - name: Check the report against the binaries, and sign
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
