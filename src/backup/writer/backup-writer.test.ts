@@ -240,7 +240,7 @@ describe("BackupWriter", () => {
   it("ignores recovery points of data that has been replaced", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
-    member.pointsText = "moments of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
+    member.pointsText = "recovery points of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
     await member.startWriter();
     await member.advance(1000);
     await member.write(10);

@@ -41,7 +41,7 @@ export class RecoveryPointsFile {
 
   constructor(text: TextFile, owner: string) {
     this.#text = text;
-    this.#header = `moments of ${owner}\n`;
+    this.#header = `recovery points of ${owner}\n`;
   }
 
   /** Never rejects. */
