@@ -44,6 +44,8 @@ describe("a corrupt byte in a store", () => {
     const random = new Prng(seed);
     const used = [...store.used.keys()].filter((offset) => store.used[offset] !== ByteUse.none);
     assert.ok(used.length > store.bytes.length / 4, `${used.length} bytes of ${store.bytes.length} are used`);
+    const rowBytes = store.rows.reduce((sum, { start, end }) => sum + end - start, 0);
+    assert.ok(rowBytes > used.length / 4, `${rowBytes} of ${used.length} used bytes have a known key`);
     await sweep(
       Array.from({ length: trials }, () => random.pick(used)),
       random,

@@ -1,7 +1,7 @@
 /** Dispatches worker requests to the writer. */
-import { BackendCorruptError } from "../errors.ts";
 import { isCorrupt } from "./failures.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";
+import { CorruptRowError } from "./verify-row.ts";
 import type { SqliteWriter } from "./writer.ts";
 
 export function statusOf(writer: SqliteWriter): WriterStatus {
@@ -28,7 +28,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       // A failed defragmentation starts over, so its next slice would not reach the same row.
       if (!isRepeated && request.kind !== "defragment") continue;
 
-      const isRebuilt = error instanceof BackendCorruptError && writer.rebuild(error.location);
+      const isRebuilt = error instanceof CorruptRowError && writer.rebuild(error.row);
       if (!isRebuilt) throw error;
     }
   }
@@ -57,7 +57,7 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       done = writer.defragment(request.budgetMs, request.erases);
       break;
     case "rebuild":
-      writer.rebuild(request.location);
+      writer.rebuild(request.row);
       break;
     case "checkpoint":
       writer.checkpoint();

@@ -5,6 +5,7 @@ import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";
 import type { PrefetchResult } from "./read-ahead.ts";
 import type { State } from "./state.ts";
+import type { RowId } from "./verify-row.ts";
 import type { WriterOptions } from "./writer.ts";
 
 /** Given to the worker as its workerData. */
@@ -24,8 +25,8 @@ export type Request =
   /** Prefetches the rows of `log` after `seq`. */
   | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
-  /** Rebuilds the row that a BackendCorruptError names, if that is possible. */
-  | { readonly kind: "rebuild"; readonly location: string }
+  /** Rebuilds the row that a CorruptRowError names, if that is possible. */
+  | { readonly kind: "rebuild"; readonly row: RowId }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };

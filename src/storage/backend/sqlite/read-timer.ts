@@ -24,7 +24,7 @@ const coldWalkRows = 256;
 const pauseFactor = { normal: 0.25, warming: 4 };
 
 export interface ReadTimerOptions {
-  readonly clock: Pick<Clock, "monotonicMs" | "iterationBudget">;
+  readonly clock: Pick<Clock, "monotonicMs" | "iterationBudget" | "nextIteration">;
   /** Returns a counter of the process's reads from disks. Without one, only the duration of a read decides. */
   readonly diskReads: () => number | undefined;
   readonly warmer: CacheWarmer;
@@ -40,6 +40,10 @@ export class ReadTimer {
   #startMs = 0;
   #loopEndMs = 0;
   #loopRows = 0;
+  /** The clock checks of the current read, the number of them that it passes at any time, and the first one that it has failed. */
+  #checks = 0;
+  #freeChecks = 0;
+  #failedCheck: number | undefined;
 
   /** Without options, no read is limited. */
   constructor(options: ReadTimerOptions | undefined) {
@@ -57,7 +61,29 @@ export class ReadTimer {
     return this.#nowMs() < this.#slowUntilMs;
   }
 
+  /**
+   * Repeats `read` until the clock does not end it early. Each attempt has its own event-loop iteration, and gets further, because the
+   * time limit starts where the previous attempt ended. The rows before that are cached by then.
+   */
+  async complete(read: () => unknown): Promise<void> {
+    // With a free check, `walkRows` does not shorten the first attempt either.
+    for (let freeChecks = 1; ; ) {
+      this.#freeChecks = freeChecks;
+      try {
+        read();
+      } finally {
+        this.#freeChecks = 0;
+      }
+      if (this.#failedCheck === undefined) return;
+
+      freeChecks = this.#failedCheck;
+      await new Promise<void>((resolve) => this.#options!.clock.nextIteration(resolve));
+    }
+  }
+
   startRead(): void {
+    this.#checks = 0;
+    this.#failedCheck = undefined;
     this.#startMs = this.#nowMs();
     this.#isCold = this.#startMs < this.#coldUntilMs;
     if (this.#startMs < this.#countedMs + countAgeMsMax) return;
@@ -103,12 +129,18 @@ export class ReadTimer {
 
   /** Like `isOver`, but always reads the clock. Call it after each batch. */
   isLate(): boolean {
-    return this.#nowMs() >= this.#loopEndMs;
+    this.#checks++;
+    if (this.#checks <= this.#freeChecks) this.#loopEndMs = this.#nowMs() + loopMsMax;
+
+    const isLate = this.#nowMs() >= this.#loopEndMs && this.#checks > this.#freeChecks;
+    if (isLate) this.#failedCheck ??= this.#checks;
+    return isLate;
   }
 
   /** Returns how many of `rows` index entries one statement may step over. The clock cannot interrupt a statement. */
   walkRows(rows: number): number {
-    return this.#isCold ? Math.min(rows, coldWalkRows) : rows;
+    const isRepeated = this.#freeChecks > 0;
+    return this.#isCold && !isRepeated ? Math.min(rows, coldWalkRows) : rows;
   }
 
   #nowMs(): number {

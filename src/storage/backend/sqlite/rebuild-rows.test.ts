@@ -5,16 +5,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { compareWith, type Expected, expectedOf } from "../testing/compare.ts";
-import { rev } from "../testing/contract-subject.ts";
-import { corruptLogRow, latestLogRow } from "../testing/edit-rows.ts";
+import { everything, rev } from "../testing/contract-subject.ts";
+import { corruptLogRow, latestLogRow, logRows } from "../testing/edit-rows.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { NaiveModel } from "../testing/naive-model.ts";
 import { checkOnce } from "./check.ts";
 import { fileName, type KeyColumns, type KeyTableName } from "./schema.ts";
+import type { SqliteBackend } from "./sqlite-backend.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-rebuild-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -86,16 +88,7 @@ describe("a corrupt row", () => {
   async function heals(dir: string): Promise<boolean> {
     const store = await openLocally(dir, { pageSize });
     try {
-      let retry: (() => Promise<unknown>) | undefined;
-      store.onCorruption((_, again) => {
-        retry = again;
-      });
-      assert.throws(() => compareWith(store, expected), BackendCorruptError);
-
-      const isHealed = await retry!().then(
-        () => true,
-        () => false,
-      );
+      const isHealed = await retries(store, () => compareWith(store, expected));
       if (isHealed) compareWith(store, expected);
       return isHealed;
     } finally {
@@ -152,6 +145,75 @@ describe("a corrupt row", () => {
       await corruptLog(dir, keyOf(index), "fields");
       assert.equal(await heals(dir), true);
       assert.deepEqual((await checkOnce(dir)).problems, []);
+    });
+  }
+
+  /** Runs a read that must fail, and returns whether its retry succeeds. */
+  async function retries(store: SqliteBackend, read: () => unknown): Promise<boolean> {
+    let retry: (() => Promise<unknown>) | undefined;
+    store.onCorruption((_, again) => {
+      retry = again;
+    });
+    assert.throws(read, BackendCorruptError);
+    return await retry!().then(
+      () => true,
+      () => false,
+    );
+  }
+
+  it("of a key is rebuilt although versions of other keys are corrupt", async () => {
+    const dir = copy();
+    const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
+    const superseded = logRows(db).find(({ key }) => key === keyOf(7))!;
+    for (const row of [superseded, latestLogRow(db, keyOf(120))]) corruptLogRow(db, row, "key");
+    db.close();
+    await flip(dir, "cur", keyOf(150), 9);
+
+    const store = await openLocally(dir, { pageSize });
+    assert.equal(await retries(store, () => store.latestMetadata(keyOf(150))), true);
+    const { modRevision } = expected.metadata.find(({ key }) => key === keyOf(150))!;
+    assert.equal(store.latestMetadata(keyOf(150))?.modRevision, modRevision);
+    await store.close();
+  });
+
+  it("is rebuilt after many others that cannot be", async () => {
+    const dir = copy();
+    const lost = Array.from({ length: 20 }, (_, index) => keyOf(index));
+    const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
+    const superseded = logRows(db).filter(({ key, version }) => lost.includes(key) && version > 0);
+    for (const row of superseded) corruptLogRow(db, row, "key");
+    db.close();
+    await flip(dir, "cur", keyOf(150), 9);
+
+    const store = await openLocally(dir, { pageSize });
+    for (const key of lost) {
+      assert.equal(await retries(store, () => store.versionAt(key, expected.compactRevision)), false);
+    }
+    assert.equal(await retries(store, () => store.latestMetadata(keyOf(150))), true);
+    await store.close();
+  });
+
+  for (const isLasting of [true, false]) {
+    it(`is ${isLasting ? "found again" : "cleared"} by a retry that keeps running out of time`, async () => {
+      const dir = copy();
+      await corruptLog(dir, keyOf(190), "value");
+      let nowMs = 0;
+      let stepMs = 0;
+      const { iterationBudget, nextIteration } = systemClock;
+      const clock = { iterationBudget, nextIteration, monotonicMs: () => (nowMs += stepMs) };
+      const store = await openLocally(dir, { pageSize }, undefined, { clock, diskReads: () => 0 });
+
+      let retry: (() => Promise<unknown>) | undefined;
+      store.onCorruption((_, again) => {
+        retry = again;
+      });
+      const options = { atRevision: expected.revision, limit: 1000 };
+      assert.throws(() => store.scanPart(everything, options), BackendCorruptError);
+
+      stepMs = 5;
+      if (!isLasting) await corruptLog(dir, keyOf(190), "value");
+      await (isLasting ? assert.rejects(retry!(), BackendCorruptError) : retry!());
+      await store.close();
     });
   }
 

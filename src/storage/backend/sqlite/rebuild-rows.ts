@@ -9,7 +9,7 @@ import { pragmaValue } from "./connection.ts";
 import { KeyTableWriter } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";
 import { LogTable } from "./log-table.ts";
-import { fieldsOf, type Row, recoverRecord } from "./record.ts";
+import { decodeRecord, fieldsOf, type Row, recoverRecord } from "./record.ts";
 import {
   headTableNames,
   isMilestone,
@@ -17,14 +17,10 @@ import {
   type KeyTableName,
   type LogColumns,
 } from "./schema.ts";
-import { intactKeyRow, intactLogRow } from "./verify-row.ts";
+import { intactKeyRow, intactLogRow, type RowId } from "./verify-row.ts";
 
 /** More than this is not a flipped bit but a failing disk, which needs a repair or a replacement. */
 const corruptRowsMax = 64;
-
-/** Whether the `location` of a BackendCorruptError is a row whose metadata has a second copy. */
-export const hasSecondCopy = (location: string): boolean =>
-  /^row (?:of cur|of tombstone|\d+ of log)\b/.test(location);
 
 /** A corrupt row of a key table. Its key, which may be what is corrupt, lies between the intact keys around it. */
 interface CorruptRow {
@@ -52,9 +48,8 @@ export class RowRebuilder {
    * Returns the number of corrupt rows that it has replaced. It reads both key tables, and for one of their rows also all of `log`.
    * @throws BackendCorruptError if the other copy is corrupt too.
    */
-  rebuild(location: string): number {
-    const seq = /^row (\d+) of log/.exec(location)?.[1];
-    return seq === undefined ? this.#rebuildKeyRows() : this.#rebuildLogRow(Number(seq));
+  rebuild(row: RowId): number {
+    return row.table === "log" ? this.#rebuildLogRow(row.seq) : this.#rebuildKeyRows();
   }
 
   /** Only a key's latest version has a second copy, and its value has none. */
@@ -151,23 +146,54 @@ export class RowRebuilder {
     return Number(changes) === rows.length;
   }
 
-  /** Returns the latest version of each key that the removed rows may have had, and that neither table has. Undefined if there are too many. */
+  /**
+   * Returns the latest version of each key that the removed rows may have had, and that neither table has. Undefined if there are
+   * too many, or if a corrupt row of `log` may be such a version.
+   */
   #versionsWithoutRow(removed: readonly CorruptRow[]): Row[] | undefined {
-    const { cur, tombstone } = this.#tables;
-    const mayBeRemoved = (key: string) =>
-      removed.some(
-        ({ above, below }) => (above === undefined || key > above) && (below === undefined || key < below),
-      );
-
     const latest = new Map<string, Row>();
-    for (const row of this.#log.after(0, Number.MAX_SAFE_INTEGER)) {
-      if (!mayBeRemoved(row.key)) continue;
+    /** The corrupt rows of `log` that no intact row refers to so far. */
+    const unexplained = new Set<number>();
 
-      const key = row.storedKey();
-      if (cur.get(key) === undefined && tombstone.get(key) === undefined) latest.set(row.key, row);
-      if (latest.size > removed.length) return undefined;
+    for (const columns of this.#db.prepare<LogColumns>("SELECT * FROM log ORDER BY seq").iterate()) {
+      const row = intactLogRow(columns);
+      if (row === undefined) {
+        // If the seq itself is corrupt, it may equal that of any other version.
+        if (decodeRecord(columns.record) !== undefined) return undefined;
+        unexplained.add(columns.seq);
+      } else {
+        // A superseded version is not the latest of any key.
+        unexplained.delete(row.link);
+        if (this.#hasLostItsRow(row, removed)) latest.set(row.key, row);
+      }
+      if (latest.size > removed.length || unexplained.size > corruptRowsMax) return undefined;
     }
-    return [...latest.values()];
+    return this.#areOfOtherKeys(unexplained) ? [...latest.values()] : undefined;
+  }
+
+  #hasLostItsRow(version: Row, removed: readonly CorruptRow[]): boolean {
+    const { key } = version;
+    const mayBeRemoved = removed.some(
+      ({ above, below }) => (above === undefined || key > above) && (below === undefined || key < below),
+    );
+    if (!mayBeRemoved) return false;
+
+    const { cur, tombstone } = this.#tables;
+    const storedKey = version.storedKey();
+    return cur.get(storedKey) === undefined && tombstone.get(storedKey) === undefined;
+  }
+
+  /** Whether each of these rows of `log` is the latest version of a key that has an intact row. */
+  #areOfOtherKeys(seqs: ReadonlySet<number>): boolean {
+    if (seqs.size === 0) return true;
+
+    let found = 0;
+    for (const table of headTableNames) {
+      for (const row of this.#rowsOf(table)) {
+        if (row !== undefined && seqs.has(row.seq)) found++;
+      }
+    }
+    return found === seqs.size;
   }
 
   /** Follows the links back to the previous milestone, or to the first version that compaction has removed. */

@@ -33,7 +33,7 @@ import type {
   Version,
 } from "../backend.ts";
 import { storedAlarm } from "../backend.ts";
-import { BackendClosedError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
+import { BackendClosedError, BackendCorruptError, BackendIoError, unlessCorrupt } from "../errors.ts";
 import { CacheWarmer } from "./cache-warmer.ts";
 import { filesOf } from "./confirm.ts";
 import { assertPageSize, openReader } from "./connection.ts";
@@ -50,11 +50,11 @@ import type { CheckpointNotice, Request } from "./protocol.ts";
 import { LogPrefetcher } from "./read-ahead.ts";
 import { ReadTimer, type ReadTimerOptions } from "./read-timer.ts";
 import { ReadTransaction } from "./read-transaction.ts";
-import { hasSecondCopy } from "./rebuild-rows.ts";
 import { ScanReader } from "./scan.ts";
 import { fileName } from "./schema.ts";
 import { toPosition } from "./state.ts";
 import { ReadEpoch, ValueReader, valueFileOf } from "./value-file.ts";
+import { CorruptRowError } from "./verify-row.ts";
 import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
 
 export interface SqliteBackendOptions {
@@ -489,24 +489,28 @@ export class SqliteBackend implements Backend {
     try {
       return this.#readOnce(read);
     } catch (error) {
-      throw this.#report(error, async () => {
-        await this.#rebuild(error as BackendCorruptError);
-        try {
-          this.#readOnce(read);
-        } catch (again) {
-          // Another error proves nothing: a compaction may have removed what the read refers to.
-          if ((again as BackendCorruptError).location === (error as BackendCorruptError).location)
-            throw again;
-        }
-      });
+      throw this.#report(error, () => this.#retryRead(read, error as BackendCorruptError));
     }
   }
 
-  async #rebuild({ location }: BackendCorruptError): Promise<void> {
-    if (this.#closed || !hasSecondCopy(location)) return;
-    await this.#request({ kind: "rebuild", location });
-    this.#transaction.end();
-    this.#catchUp();
+  /** Rebuilds the corrupt row if it can, and repeats the read. Rejects unless that shows `error` to be gone. */
+  async #retryRead(read: () => unknown, error: BackendCorruptError): Promise<void> {
+    if (error instanceof CorruptRowError && !this.#closed) {
+      await this.#request({ kind: "rebuild", row: error.row });
+      this.#transaction.end();
+      this.#catchUp();
+    }
+
+    try {
+      // A read that runs out of time may end before the corrupt row.
+      await this.#timer.complete(() => this.#readOnce(read));
+    } catch (again) {
+      // Any other error does not count: a compaction may have removed what the read refers to.
+      const isCorruption = again instanceof BackendCorruptError;
+      const isSame = isCorruption && again.location === error.location;
+      const isUnreadable = again instanceof BackendIoError || (isCorruption && again.mayBeIoError);
+      if (isSame || isUnreadable || this.#closed) throw again;
+    }
   }
 
   #readOnce<T>(read: () => T): T {

@@ -20,8 +20,26 @@ export function keyName(key: SqliteValue): string {
   return JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}...` : text);
 }
 
+/** A row whose key and fields may have a second copy. `key` is formatted by `keyName`. */
+export type RowId =
+  | { readonly table: "log"; readonly seq: number }
+  | { readonly table: KeyTableName; readonly key: string };
+
+/** Corruption that `RowRebuilder` may be able to undo. */
+export class CorruptRowError extends BackendCorruptError {
+  readonly row: RowId;
+
+  constructor(file: string, row: RowId, what: string) {
+    super(file, row.table === "log" ? `row ${row.seq} of log` : `row of ${row.table}, key ${row.key}`, what);
+    this.row = row;
+  }
+}
+
 export function outOfOrder(file: string, table: string, key: SqliteValue): BackendCorruptError {
-  return new BackendCorruptError(file, `row of ${table}, key ${keyName(key)}`, "keys are out of order");
+  const what = "keys are out of order";
+  const isKeyTable = table === "cur" || table === "tombstone";
+  if (isKeyTable) return new CorruptRowError(file, { table, key: keyName(key) }, what);
+  return new BackendCorruptError(file, `row of ${table}, key ${keyName(key)}`, what);
 }
 
 /** Returns undefined unless the row passes its checksum and belongs in `table`. */
@@ -35,8 +53,7 @@ export function verifyKeyRow(columns: KeyColumns, file: string, table: KeyTableN
   const row = intactKeyRow(columns, table);
   if (row !== undefined) return row;
 
-  const location = `row of ${table}, key ${keyName(columns.key)}`;
-  throw new BackendCorruptError(file, location, "a key's entry fails its checksum");
+  throw new CorruptRowError(file, { table, key: keyName(columns.key) }, "a key's entry fails its checksum");
 }
 
 /** Returns undefined unless the row's key and fields are intact. Its value is checked when it is used. */
@@ -50,7 +67,7 @@ export function verifyLogRow(columns: LogColumns, file: string): Row {
   const row = intactLogRow(columns);
   if (row !== undefined) return row;
 
-  throw new BackendCorruptError(file, `row ${columns.seq} of log`, "a version fails its checksum");
+  throw new CorruptRowError(file, { table: "log", seq: columns.seq }, "a version fails its checksum");
 }
 
 /** Verifies the stored value. A value in the value file is verified when it is read. */

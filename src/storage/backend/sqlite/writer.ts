@@ -24,12 +24,13 @@ import { MemtableReader } from "./memtable-buffer.ts";
 import { MetaWriter } from "./meta-writer.ts";
 import { PageFile } from "./page-file.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
-import { hasSecondCopy, RowRebuilder } from "./rebuild-rows.ts";
+import { RowRebuilder } from "./rebuild-rows.ts";
 import { repackWindows } from "./repack.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 import { blockBytes, ReadEpoch } from "./value-file.ts";
 import { ValueWriter } from "./value-writer.ts";
+import type { RowId } from "./verify-row.ts";
 
 export interface WriterOptions extends ConnectionOptions {
   /** WAL size that triggers a checkpoint. */
@@ -59,8 +60,8 @@ const smallWalBytes = 256 * 1024;
 
 type CheckpointMode = "RESTART" | "TRUNCATE";
 
-/** With this many rows that cannot be rebuilt, the store needs a repair, and further attempts would only delay writes. */
-const lostRowsMax = 16;
+/** The number of failed rebuilds that are remembered. It far exceeds the failed operations that the server keeps repeating. */
+const lostRowsMax = 1024;
 
 export class SqliteWriter {
   readonly file: string;
@@ -98,7 +99,7 @@ export class SqliteWriter {
   #isCheckpointOwed = false;
   #sizes: BackendSizes | undefined;
   #rebuiltRows = 0;
-  /** The corrupt rows that `rebuild` has failed to replace. Each attempt reads the entire store. */
+  /** The corrupt rows that `rebuild` has failed to replace since the last compaction. Each attempt reads the entire store. */
   readonly #lostRows = new Set<string>();
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
@@ -206,6 +207,8 @@ export class SqliteWriter {
       this.#fitQuota(0, 0);
       this.checkpoint();
       this.#estimateSlack();
+      // The rows that prevented a rebuild may be gone.
+      this.#lostRows.clear();
     }
     return result;
   }
@@ -214,10 +217,10 @@ export class SqliteWriter {
     return this.#rebuiltRows;
   }
 
-  /** Rebuilds the corrupt row that `location` names, durably, and returns whether it could. Other requests wait meanwhile. */
-  rebuild(location: string): boolean {
-    const isFutile = this.#lostRows.has(location) || this.#lostRows.size >= lostRowsMax;
-    if (!hasSecondCopy(location) || isFutile || !this.#canRetry) return false;
+  /** Rebuilds a corrupt row, durably, and returns whether it could. Other requests wait meanwhile. */
+  rebuild(row: RowId): boolean {
+    const id = `${row.table} ${row.table === "log" ? row.seq : row.key}`;
+    if (this.#lostRows.has(id) || !this.#canRetry) return false;
 
     // A write that reads the new row may be acknowledged. After a power failure, its replay must not meet the corrupt row again.
     const synchronous = pragmaValue(this.#db, "synchronous");
@@ -226,7 +229,7 @@ export class SqliteWriter {
     let count = 0;
     try {
       this.#transaction(() => {
-        count = new RowRebuilder(this.#db, this.file, this.#keys).rebuild(location);
+        count = new RowRebuilder(this.#db, this.file, this.#keys).rebuild(row);
         return count > 0 ? { ...this.#state } : undefined;
       });
     } catch (error) {
@@ -237,7 +240,8 @@ export class SqliteWriter {
       pragmaValue(this.#db, `synchronous = ${synchronous}`);
     }
 
-    if (count === 0) this.#lostRows.add(location);
+    if (this.#lostRows.size === lostRowsMax) this.#lostRows.clear();
+    if (count === 0) this.#lostRows.add(id);
     this.#rebuiltRows += count;
     return count > 0;
   }

@@ -89,6 +89,16 @@ export function compareCounts(backend: Backend, expected: Expected): void {
   }
 }
 
+export function compareKey(
+  backend: Backend,
+  { at, live }: { at: Revision; live: Live },
+  key: BinaryKey,
+): void {
+  const version = backend.versionAt(key, at);
+  const actual = version && version.version > 0 ? line(version) : undefined;
+  if (actual !== live.get(key)) assert.fail(`${key} at ${at}: ${actual} instead of ${live.get(key)}`);
+}
+
 function compareAtRevision(
   backend: Backend,
   { at, lines, live }: Expected["rows"][number],
@@ -101,9 +111,7 @@ function compareAtRevision(
   same(keys.reverse(), [...live.keys()], `keys at ${at}`);
 
   for (const key of allKeys) {
-    const version = backend.versionAt(key, at);
-    const actual = version && version.version > 0 ? line(version) : undefined;
-    if (actual !== live.get(key)) assert.fail(`${key} at ${at}: ${actual} instead of ${live.get(key)}`);
+    compareKey(backend, { at, live }, key);
 
     const none = backend.versionAt(`${key} not there`, at);
     if (none && none.version > 0) assert.fail(`found a key that was never written: ${none.key}`);

@@ -1,19 +1,23 @@
 /**
  * Corrupts a closed store one byte at a time. `checkOnce` must report corruption in any used byte, and reads
- * must either be correct or fail, also after a compaction, a defragmentation and a restart.
+ * must either be correct or fail, also after a compaction, a defragmentation and a restart. A corrupt row must not fail
+ * the other keys.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Revision } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
-import type { SealedMemtable } from "../backend.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { type BinaryKey, plainKeyBytesMax, type Retry, type SealedMemtable } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { checkOnce } from "../sqlite/check.ts";
-import { fileName } from "../sqlite/schema.ts";
+import { decodeKeyedRecord } from "../sqlite/record.ts";
+import { fileName, type KeyColumns } from "../sqlite/schema.ts";
 import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
 import { valueFileOf } from "../sqlite/value-file.ts";
-import { compareCounts, compareWith, type Expected, expectedOf } from "./compare.ts";
+import { compareCounts, compareKey, compareWith, type Expected, expectedOf } from "./compare.ts";
+import { logRows } from "./edit-rows.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
 import { NaiveModel } from "./naive-model.ts";
@@ -22,12 +26,21 @@ import { ByteUse, emptyTypes, movesDividerInGap, usedBytes } from "./used-bytes.
 /** Small pages, so that even a small file has interior and overflow pages. */
 const pageSize = 1024;
 
+/** The bytes [start, end) of the file hold a version of `key`, or its metadata. */
+interface RowExtent {
+  readonly key: BinaryKey;
+  readonly start: number;
+  readonly end: number;
+}
+
 export interface SweptStore {
   readonly bytes: Buffer;
   /** The value file, which is not corrupted. */
   readonly values: Buffer;
   /** A `ByteUse` for each byte. */
   readonly used: Uint8Array;
+  /** The rows of `log`, `cur` and `tombstone`, except those of long keys and those that span pages. */
+  readonly rows: readonly RowExtent[];
   readonly expected: Expected;
   /** Compacts the entire history. */
   readonly compaction: SealedMemtable;
@@ -86,7 +99,24 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   model.write(compaction);
   model.compact(builder.compactRevision);
   const expectedAfterCompaction = expectedOf(model);
-  return { bytes, values, used: usedBytes(bytes), expected, compaction, expectedAfterCompaction };
+  const used = usedBytes(bytes);
+  const rows = await locateRows(join(dir, fileName), bytes, used);
+  return { bytes, values, used, rows, expected, compaction, expectedAfterCompaction };
+}
+
+async function locateRows(file: string, bytes: Buffer, used: Uint8Array): Promise<RowExtent[]> {
+  const db = (await sqliteDriver()).open(file, { readOnly: false });
+  const keyRows = db.prepare<KeyColumns>("SELECT * FROM cur UNION ALL SELECT * FROM tombstone").all();
+  const rows = [...logRows(db), ...keyRows.map(({ key, record }) => decodeKeyedRecord(key, record)!)];
+  db.close();
+
+  const extents: RowExtent[] = [];
+  for (const { key, bytes: record } of rows.filter(({ key }) => key.length <= plainKeyBytesMax)) {
+    for (let start = bytes.indexOf(record); start >= 0; start = bytes.indexOf(record, start + 1)) {
+      if (used[start] !== ByteUse.none) extents.push({ key, start, end: start + record.length });
+    }
+  }
+  return extents;
 }
 
 function randomChanges(random: Prng): Change[] {
@@ -125,6 +155,8 @@ export interface Trial {
   readonly maintained: Trial["read"];
   /** Whether `checkOnce` reports a problem after those steps. */
   readonly isStillReported: boolean;
+  /** If the byte is in one of `SweptStore.rows`: the other keys whose latest state cannot be read, even after a retry. */
+  readonly otherFailedKeys: readonly BinaryKey[];
 }
 
 /** XORs the byte at `offset` with `change` in a copy of the store, then checks and reads the copy. */
@@ -161,9 +193,45 @@ export async function tryByte(
   const maintained = await maintainAndRead(dir, store);
   const isStillReported = maintained !== "correct" && (await checkOnce(dir)).problems.length > 0;
 
+  put();
+  const row = store.rows.find(({ start, end }) => start <= offset && offset < end);
+  const otherFailedKeys = row === undefined ? [] : await failedKeysBesides(row.key, dir, store.expected);
+
   const isStructure = store.used[offset] === ByteUse.structure;
   const used = matters(store, offset, change);
-  return { offset, change, used, isStructure, reported, read, counted, maintained, isStillReported };
+  return {
+    offset,
+    change,
+    used,
+    isStructure,
+    reported,
+    read,
+    counted,
+    maintained,
+    isStillReported,
+    otherFailedKeys,
+  };
+}
+
+/** Reads every other key, and an absent one next to each key. As in the server, a failed read is retried, which may rebuild a row. */
+async function failedKeysBesides(corrupt: BinaryKey, dir: string, expected: Expected): Promise<BinaryKey[]> {
+  const backend = await openLocally(dir, { pageSize });
+  let retry: Retry | undefined;
+  backend.onCorruption((_, again) => {
+    retry = again;
+  });
+
+  const failed: BinaryKey[] = [];
+  const keys = expected.keys.flatMap((key) => (key === corrupt ? [`${key}!`] : [key, `${key}!`]));
+  for (const key of keys) {
+    const canRead = () => outcomeOf(dir, () => compareKey(backend, expected.rows[0]!, key)) === "correct";
+    if (canRead()) continue;
+
+    await retry?.().catch(() => undefined);
+    if (!canRead()) failed.push(key);
+  }
+  await backend.close();
+  return failed;
 }
 
 async function maintainAndRead(dir: string, store: SweptStore): Promise<Trial["read"]> {
@@ -206,6 +274,7 @@ export function violationIn(trial: Trial): string | undefined {
   const wrong = [read, counted, maintained].find((outcome) => typeof outcome === "object");
   const name = `byte ${offset}, changed by ${change}`;
   if (wrong !== undefined && !isStructure) return `${name}: ${JSON.stringify(wrong)}`;
+  if (trial.otherFailedKeys.length > 0) return `${name}: also fails ${trial.otherFailedKeys.slice(0, 5)}`;
   if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkOnce`;
   if (used && !reported) return `${name}: in use, but not detected by checkOnce`;
   if (maintained !== "correct" && !isStillReported)
