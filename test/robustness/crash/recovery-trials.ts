@@ -411,16 +411,29 @@ async function clusterLosses(check: Check): Promise<void> {
     assert.equal(await metric(member, "etclite_wal_losses_total"), 1);
   });
   await check("a member that its peers outvoted keeps its later writes", async (copies, member) => {
+    // Entries of one term and index cannot be distinguished, and peers that have lost elections repeat their terms. Their leader
+    // therefore needs a later term than any that the member has seen, and a shorter log.
+    await copies.startAll();
+    await assertHealed(copies, all);
+    let revision = "";
+    for (let count = 0; count < 50; count++) ({ revision } = (await put(member, "later")).header);
+    await member.server!.stop();
+    const terms = [...member.server!.log().matchAll(/ at term (\d+)/g)].map(([, term]) => Number(term));
+
     const peers = copies.cluster.members.slice(1);
+    for (const peer of peers) await peer.kill();
     for (const peer of peers) replace(peer, "", short);
-    // Their first election repeats the term that they have lost, and entries of one term cannot be distinguished.
-    for (let election = 0; election < 2; election++) {
+    for (let term = 0; term <= Math.max(...terms); ) {
       for (const peer of peers) await peer.kill();
       await copies.startAll(peers);
       await copies.cluster.ready();
+      term = Number((await peers[0]!.client.status()).raftTerm);
     }
+
     await copies.startAll([member]);
-    await member.server!.logged(/a majority has lost writes that this member has, up to revision 21/);
+    await member.server!.logged(
+      new RegExp(`a majority has lost writes that this member has, up to revision ${revision}`),
+    );
     await copies.cluster.close();
     assert.ok(readdirSync(join(member.dataDir, "member")).some((name) => /^(store$|lost-)/.test(name)));
   });
