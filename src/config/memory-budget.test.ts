@@ -46,6 +46,8 @@ describe("memoryBudget", () => {
         limitBytes,
         collectAboveBytes,
         mayCompile: _,
+        // A threshold for an error, not a share.
+        heldResponseBytes: _held,
         ...budgets
       } = memoryBudget(configFromObject({}), limitMiB * MiB);
       const totalBytes = Object.values(budgets).reduce((sum, bytes) => sum + bytes);

@@ -14,6 +14,8 @@ const sharedFraction = 1 / 4;
 const copiesPerWrite = 8;
 /** Holds what 100 HTTP/2 connections may send before flow control reaches them. */
 const requestBytesMin = 14 * MiB;
+/** What etcd needs besides a response, which it holds twice: decoded and encoded. */
+const etcdBaseBytes = 32 * MiB;
 
 /** Sizes are in bytes. */
 export interface MemoryBudget {
@@ -39,6 +41,8 @@ export interface MemoryBudget {
   /** Responses that clients have not read: in total, and per connection. At the limit, reads and watchers wait. */
   readonly responseBytes: number;
   readonly connectionResponseBytes: number;
+  /** One response that must be built in memory. A larger one fails, and would not fit into the same memory with etcd either. */
+  readonly heldResponseBytes: number;
   /** Anonymous memory above which garbage is collected earlier than the runtime would. */
   readonly collectAboveBytes: number;
   /** Whether there is memory for the code of a JIT compiler, which takes 20 MiB or more under load. */
@@ -66,6 +70,7 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     anonymousBytes: share(16, 32 * MiB),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
+    heldResponseBytes: Math.floor((usableBytes - etcdBaseBytes) / 2),
     collectAboveBytes: Math.floor((usableBytes * 5) / 8),
     mayCompile: limitBytes >= compileBytesMin,
   };

@@ -34,6 +34,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     cacheBytes: memory.hotCacheBytes,
     rowCacheBytes: memory.rowCacheBytes,
     prevKvBytesMax: memory.responseBytes,
+    heldResponseBytesMax: memory.heldResponseBytes,
     proposalBytesMax: memory.proposalBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,

@@ -16,6 +16,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
 
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
+  /** A read fails if it would have to keep more rows than this in memory. Default: no limit. */
+  readonly heldResponseBytesMax?: number;
   /** 0 selects etcd's default; a negative value disables the quota. */
   readonly quotaBackendBytes: number;
 

@@ -98,7 +98,7 @@ export interface GrpcCall {
    */
   respondParts(parts: readonly Uint8Array[], reread?: Reread): void;
   /** Like `respond`, for a message of `bytes` that is never in memory as a whole. Not all implementations provide it. */
-  respondInBatches?(bytes: number, reread: Reread): void;
+  readonly respondInBatches?: ((bytes: number, reread: Reread) => void) | undefined;
 
   /**
    * Sends the response headers now, as a watch stream does before its first message. Calling it is optional.
@@ -118,6 +118,11 @@ export interface GrpcCall {
   writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean;
   /** Starts a message of `bytes`. No other may be written until it is complete. Not all implementations provide it. */
   readonly startMessage?: ((bytes: number) => PartialMessage) | undefined;
+  /**
+   * Replaces `startMessage` for a transport that must read a message more than once. No other message may be written until `source` is
+   * released. `onDrain` callbacks run then.
+   */
+  readonly writeInBatches?: ((bytes: number, source: ResponseSource) => void) | undefined;
   /** Bytes of this call that are queued for sending. */
   readonly pendingBytes: number;
   /**

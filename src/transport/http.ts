@@ -157,13 +157,13 @@ export const messageLengths = new WeakMap<Uint8Array, number>();
 export function* inOneChunk(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array, undefined> {
   let isFirst = true;
   for (let part of parts) {
-    if (part.length === 0) continue;
-    if (isFirst && part.length < length) {
+    const isStart = isFirst && part.length > 0;
+    if (isStart && part.length < length) {
       // Other responses may share the part.
       part = part.subarray();
       messageLengths.set(part, length);
     }
-    isFirst = false;
+    if (isStart) isFirst = false;
     yield part;
   }
 }

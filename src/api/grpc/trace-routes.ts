@@ -167,6 +167,8 @@ class TracedCall implements GrpcCall {
   readonly #children: CallSpan[] = [];
   #isEnded = false;
   readonly startMessage: GrpcCall["startMessage"];
+  readonly writeInBatches: GrpcCall["writeInBatches"];
+  readonly respondInBatches: GrpcCall["respondInBatches"];
 
   constructor(call: GrpcCall, span: CallSpan, operation: CallSpan | undefined, isProposed = false) {
     this.#call = call;
@@ -174,6 +176,13 @@ class TracedCall implements GrpcCall {
     this.#operation = operation;
     this.#isProposed = isProposed;
     this.startMessage = call.startMessage?.bind(call);
+    this.writeInBatches = call.writeInBatches?.bind(call);
+    if (call.respondInBatches !== undefined) {
+      this.respondInBatches = (bytes, reread) => {
+        this.#end(GrpcCode.ok);
+        call.respondInBatches!(bytes, reread);
+      };
+    }
     call.onCancel(() => this.#end(GrpcCode.canceled, "context canceled"));
   }
 

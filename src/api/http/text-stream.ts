@@ -60,8 +60,8 @@ export async function runSteps<T>(steps: Steps<T>): Promise<T> {
 
 /**
  * Creates a pull-based response body. `next` is called only when the reader has consumed the previous chunk,
- * so a slow reader costs no memory; it returns undefined at the end. `cancel` is called if the reader
- * cancels.
+ * so a slow reader costs no memory; it returns undefined at the end, and an empty chunk for a pause. `cancel` is
+ * called if the reader cancels.
  */
 export function streamOf(
   next: () => Promise<string | Uint8Array | undefined>,
@@ -70,9 +70,13 @@ export function streamOf(
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        // Otherwise a source that is always ready would starve the event loop.
-        await yieldIfOverBudget();
-        const chunk = await next();
+        let chunk: string | Uint8Array | undefined;
+        do {
+          // Otherwise a source that is always ready would starve the event loop.
+          await yieldIfOverBudget();
+          chunk = await next();
+        } while (chunk?.length === 0);
+
         if (chunk === undefined) controller.close();
         else controller.enqueue(typeof chunk === "string" ? encodeUtf8(chunk) : chunk);
       },
@@ -116,7 +120,7 @@ export async function measure(generate: () => Iterable<Uint8Array>): Promise<Mea
   let held: Uint8Array[] | undefined = [];
   let length = 0;
   for (const part of generate()) {
-    if (length > 0) await yieldIfOverBudget();
+    if (length > 0 || part.length === 0) await yieldIfOverBudget();
     length += part.length;
     if (length > heldJsonBytesMax) held = undefined;
     held?.push(part);

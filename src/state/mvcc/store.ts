@@ -45,7 +45,6 @@ import {
   type CollectedRange,
   collectRange,
   defaultBatches,
-  type Meter,
   measureRange,
   type RangeTotals,
   readRange,
@@ -54,7 +53,7 @@ import {
 import { ReadPins } from "./read/read-pins.ts";
 import { type ReadPin, ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
-import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
+import { oldestRevisionOf, type TxnReadOptions, TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, LeaseLookup, RevisionHash, RevokedKeys } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { writeLeaseRevoke } from "./write/apply-lease-revoke.ts";
@@ -275,10 +274,10 @@ export class MvccStore {
 
   /**
    * Runs a read-only transaction, which needs no log entry and creates no revision. It sees one revision
-   * throughout, even if writes are applied between its steps. `meter` receives the size of its rows in bytes.
+   * throughout, even if writes are applied between its steps.
    */
-  readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse> {
-    return this.#evaluateTxn(request, meter, (view, plan, reads, compacted) => {
+  readTxn(request: TxnRequest, options?: TxnReadOptions): Steps<TxnResponse> {
+    return this.#evaluateTxn(request, options, (view, plan, reads, compacted) => {
       checkPlan(view, compacted, this.#leases, plan);
       return runReadPlan(view, plan, reads);
     });
@@ -286,23 +285,23 @@ export class MvccStore {
 
   /**
    * Estimates the response that a transaction would have now, and writes nothing.
-   * @throws EtcdError InvalidArgument above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
+   * @throws EtcdError InvalidArgument above the limit, as `readTxn` does; ErrCompacted; ErrFutureRev.
    */
-  checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void> {
-    return this.#evaluateTxn(request, meter, (view, plan, reads) => reads.estimate(view, opsOf(plan)));
+  checkTxnResponseSize(request: TxnRequest, options?: TxnReadOptions): Steps<void> {
+    return this.#evaluateTxn(request, options, (view, plan, reads) => reads.estimate(view, opsOf(plan)));
   }
 
   /** Chooses a transaction's branches at the current revision, and passes them to `read`. */
   *#evaluateTxn<T>(
     request: TxnRequest,
-    meter: Meter | undefined,
+    options: TxnReadOptions | undefined,
     read: (view: ReadView, plan: TxnPlan, reads: TxnReads, compacted: Revision) => Steps<T>,
   ): Steps<T> {
     const { revision, compactRevision } = this.#layers;
     const oldest = oldestRevisionOf(request, revision, compactRevision);
     return yield* this.#pins.read({ revision, oldest }, function* (view) {
       const plan = yield* planTxn(view, request);
-      return yield* read(view, plan, TxnReads.rejecting(compactRevision, meter), compactRevision);
+      return yield* read(view, plan, TxnReads.rejecting(compactRevision, options), compactRevision);
     });
   }
 

@@ -5,13 +5,23 @@
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import { assert } from "../../lib/assert.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { largeResponseBytes, type PendingResponse } from "../admission/connection-send-budget.ts";
 import { metadataBytes } from "../admission/credentials.ts";
-import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
+import type {
+  GrpcCall,
+  GrpcHandler,
+  GrpcRoutes,
+  Metadata,
+  Peer,
+  ResponseSource,
+  SingleRequestHandler,
+} from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
+import { BatchedMessage } from "./batched-message.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const localHighWaterBytes = 256 * 1024;
@@ -25,6 +35,9 @@ const timerMsMax = 2 ** 31 - 1;
 
 /** One message, as parts to be concatenated. */
 export type MessageParts = readonly Uint8Array[];
+
+/** Only a call that `acceptsBatches` receives a `BatchedMessage`. */
+export type ResponseMessage = MessageParts | BatchedMessage;
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
@@ -42,6 +55,8 @@ export interface LocalCallOptions {
   readonly actsFor?: string | undefined;
   /** Path of the outer call for which an internal service makes this one. */
   readonly parentPath?: string | undefined;
+  /** Set if the caller passes each response on in parts, so that a large one need not be in memory. */
+  readonly acceptsBatches?: boolean;
 }
 
 export class LocalCall implements GrpcCall {
@@ -50,6 +65,8 @@ export class LocalCall implements GrpcCall {
   readonly peer: Peer;
   readonly actsFor: string | undefined;
   readonly parentPath: string | undefined;
+  readonly respondInBatches: GrpcCall["respondInBatches"];
+  readonly writeInBatches: GrpcCall["writeInBatches"];
   cancelled = false;
   pendingBytes = 0;
 
@@ -64,7 +81,9 @@ export class LocalCall implements GrpcCall {
   #dispatched = false;
   #admitted: AdmittedRequest | undefined;
 
-  #responses: MessageParts[] = [];
+  #responses: ResponseMessage[] = [];
+  /** The message of this kind that is queued or that the client is reading. It charges the send budget itself. */
+  #batched: BatchedMessage | undefined;
   /**
    * Bytes of messages that are queued or that the client is reading. They are charged to the connection's
    * send budget.
@@ -91,6 +110,10 @@ export class LocalCall implements GrpcCall {
     this.peer = options.peer;
     this.actsFor = options.actsFor;
     this.parentPath = options.parentPath;
+    if (options.acceptsBatches) {
+      this.respondInBatches = (bytes, reread) => this.#respondInBatches(bytes, reread());
+      this.writeInBatches = (bytes, source) => this.#writeInBatches(bytes, source);
+    }
     this.#record = options.records?.start(options.path);
     this.#handler = routes.get(options.path) ?? unimplementedHandler(routes, options.path);
     const { timeoutMs } = options;
@@ -135,7 +158,7 @@ export class LocalCall implements GrpcCall {
    */
   invoke<T>(
     message: Uint8Array,
-    convert: (outcome: MessageParts | EtcdError) => T | Promise<T>,
+    convert: (outcome: ResponseMessage | EtcdError) => T | Promise<T>,
   ): T | Promise<T> {
     this.#deliver(message);
     if (this.isOver) return convert(this.#takeOutcome());
@@ -150,7 +173,7 @@ export class LocalCall implements GrpcCall {
     });
   }
 
-  #takeOutcome(): MessageParts | EtcdError {
+  #takeOutcome(): ResponseMessage | EtcdError {
     this.#deliveredBytes = this.#chargedBytes;
     return this.#responses.pop() ?? (this.#status instanceof EtcdError ? this.#status : []);
   }
@@ -203,15 +226,24 @@ export class LocalCall implements GrpcCall {
    * releases the previous message from the send budget. A caller that stops early must call `release`.
    * @throws EtcdError if the call failed.
    */
-  async next(): Promise<MessageParts | undefined> {
+  async next(): Promise<ResponseMessage | undefined> {
     this.#charge(-this.#deliveredBytes);
     this.#deliveredBytes = 0;
+
+    const hasReadBatches = this.#batched !== undefined && !this.#responses.includes(this.#batched);
+    if (hasReadBatches) {
+      this.#releaseBatched();
+      this.#wantsDrain = true;
+      this.#onDelivered(0);
+    }
+
     for (;;) {
-      const parts = this.#responses.shift();
-      if (parts !== undefined) {
-        this.#deliveredBytes = sizeOf(parts);
+      const message = this.#responses.shift();
+      if (message instanceof BatchedMessage) return message;
+      if (message !== undefined) {
+        this.#deliveredBytes = sizeOf(message);
         this.#onDelivered(this.#deliveredBytes);
-        return parts;
+        return message;
       }
       if (this.#status === "ok") return undefined;
       if (this.#status !== undefined) throw this.#status;
@@ -234,8 +266,14 @@ export class LocalCall implements GrpcCall {
   /** Discards queued responses and releases their bytes from the send budget. */
   release(): void {
     this.#responses = [];
+    this.#releaseBatched();
     this.#charge(-this.#chargedBytes);
     this.#deliveredBytes = 0;
+  }
+
+  #releaseBatched(): void {
+    this.#batched?.release();
+    this.#batched = undefined;
   }
 
   #asPendingResponse(): PendingResponse {
@@ -314,6 +352,29 @@ export class LocalCall implements GrpcCall {
     if (sendBudget !== undefined && this.pendingBytes > largeResponseBytes)
       sendBudget.addLarge(this.#asPendingResponse());
     this.#finish("ok");
+  }
+
+  #respondInBatches(bytes: number, source: ResponseSource): void {
+    this.#releaseRequest();
+    this.#queueBatched(bytes, source);
+    if (!this.isOver) this.#finish("ok");
+  }
+
+  #writeInBatches(bytes: number, source: ResponseSource): void {
+    this.#isStreaming = true;
+    this.#queueBatched(bytes, source);
+  }
+
+  #queueBatched(bytes: number, source: ResponseSource): void {
+    if (this.isOver) {
+      source.release();
+      return;
+    }
+
+    this.#batched = new BatchedMessage(bytes, source, (heldBytes) => this.#charge(heldBytes));
+    this.#responses.push(this.#batched);
+    this.#record?.sent(bytes);
+    this.#notify();
   }
 
   sendHeaders(): void {}
@@ -423,12 +484,15 @@ export class LocalCall implements GrpcCall {
 }
 
 /** Concatenates the parts of a message. */
-export function joinParts(parts: MessageParts): Uint8Array {
+export function joinParts(parts: ResponseMessage): Uint8Array {
+  assert(!(parts instanceof BatchedMessage), "a message that is read in batches must not be joined");
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 /** The length of a message in bytes. */
-export function sizeOf(parts: MessageParts): number {
+export function sizeOf(parts: ResponseMessage): number {
+  if (parts instanceof BatchedMessage) return parts.bytes;
+
   let bytes = 0;
   for (const part of parts) bytes += part.length;
   return bytes;

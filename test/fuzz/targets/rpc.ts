@@ -29,7 +29,7 @@ export async function open(random: Random): Promise<Target> {
         await call.send(bytes.slice(1));
         call.halfClose();
         const response = await awaitResponse(path, call.next());
-        if (response !== undefined) fromBinary(output, Buffer.concat(response));
+        if (response !== undefined) fromBinary(output, Buffer.concat([...response]));
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
         checkStatus(error.code, error.message);

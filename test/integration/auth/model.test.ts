@@ -70,7 +70,7 @@ class World {
       if (method === Watch.method.watch) await send({ requestUnion: { case: "progressRequest", value: {} } });
       else call.halfClose();
       for (let parts = await call.next(); parts; parts = await call.next()) {
-        const response: Fields = fromBinary(method.output, Buffer.concat(parts));
+        const response: Fields = fromBinary(method.output, Buffer.concat([...parts]));
         responses.push(response);
         if (response["watchId"] === -1n || response["canceled"]) break;
       }

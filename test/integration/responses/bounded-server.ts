@@ -8,6 +8,7 @@ import { maxReceiveBytes, testHttpOptions } from "../../../src/api/http/testing/
 import { PutRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import type { EtcdServerSettings } from "../../../src/server/server-options.ts";
 import type { SendLimits } from "../../../src/transport/admission/send-budget.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
@@ -44,6 +45,7 @@ export class BoundedServer {
     sendLimits: SendLimits = limits,
     requestBytes = 256 * KiB * KiB,
     limitBytes?: number,
+    settings: Partial<EtcdServerSettings> = {},
   ): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
@@ -52,6 +54,7 @@ export class BoundedServer {
         ...testSettings,
         rowCacheBytes: sendLimits.connectionBytes,
         prevKvBytesMax: sendLimits.serverBytes,
+        ...settings,
       },
     });
     const routes = createRoutes(server, new HealthStatus());

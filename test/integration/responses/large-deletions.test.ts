@@ -34,8 +34,9 @@ const remove = (range = all): Op => ({
 });
 const digest = (bytes: Uint8Array) => `${bytes.length} ${createHash("sha256").update(bytes).digest("hex")}`;
 
-async function start(t: TestContext, serverBytes = 512 * KiB) {
-  const server = await BoundedServer.start({ ...limits, serverBytes, stallTimeoutMs: 600_000 });
+async function start(t: TestContext, serverBytes = 512 * KiB, heldResponseBytesMax = 64 * KiB * KiB) {
+  const sendLimits = { ...limits, serverBytes, stallTimeoutMs: 600_000 };
+  const server = await BoundedServer.start(sendLimits, undefined, undefined, { heldResponseBytesMax });
   t.after(() => server.stop());
   const client = new TestClient(`http://127.0.0.1:${server.port}`);
   for (let first = 0; first < keyCount; first += keysPerTxn) {
@@ -182,14 +183,163 @@ describe("a deletion that exceeds the send budget", () => {
       assert.equal(digest((await raw.response(1)).body), digest(expected));
     });
   }
+});
 
-  it("returns its previous values over JSON", async (t) => {
-    const { server } = await start(t);
-    const body = JSON.stringify({ key: btoa("k"), range_end: btoa("l"), prev_kv: true });
-    const response = await fetch(`http://127.0.0.1:${server.port}/v3/kv/deleterange`, {
-      method: "POST",
-      body,
-    });
-    assert.equal(((await response.json()) as { prev_kvs: unknown[] }).prev_kvs.length, keyCount);
+const envelope = (json: object) => grpcMessage(Buffer.from(JSON.stringify(json)));
+const allJson = { key: btoa("k"), range_end: btoa("l") };
+const watchJson = { create_request: { ...allJson, prev_kv: true, start_revision: deletionRevision } };
+const watchMessage = grpcMessage(
+  encodeRequest(Watch.method.watch, {
+    requestUnion: {
+      case: "createRequest",
+      value: { ...all, prevKv: true, startRevision: BigInt(deletionRevision) },
+    },
+  }),
+);
+const watchPath = pathOf(Watch.method.watch);
+
+/** A path, a content type and a body. */
+type HttpCall = readonly [string, string, string | Uint8Array];
+
+const httpWatches: Readonly<Record<string, HttpCall>> = {
+  JSON: ["/v3/watch", "application/json", JSON.stringify(watchJson)],
+  Connect: [watchPath, "application/connect+json", envelope(watchJson)],
+  "gRPC-web": [watchPath, "application/grpc-web+proto", watchMessage],
+  "gRPC-web as text": [watchPath, "application/grpc-web-text", Buffer.from(watchMessage).toString("base64")],
+};
+
+/** Posts over HTTP/2, and reads only the start of the response. */
+async function stalledPost(server: BoundedServer, [path, type, body]: HttpCall): Promise<RawClient> {
+  const raw = await server.stalledClient();
+  raw.headers(
+    1,
+    [
+      [":method", "POST"],
+      [":scheme", "http"],
+      [":authority", "test"],
+      [":path", path],
+      ["content-type", type],
+    ],
+    false,
+  );
+  raw.data(1, Buffer.from(body), true);
+  raw.windowUpdate(1, 32 * KiB);
+  await waitFor("the start of the response", () => raw.bodyOf(1).length === 32 * KiB);
+  return raw;
+}
+
+describe("a response over HTTP that exceeds the send budget", () => {
+  it("reaches a watcher unchanged, and is not held meanwhile", async (t) => {
+    const [reference, bounded] = [await startReference(t), await start(t)];
+    for (const { client } of [reference, bounded]) {
+      await client.call(KV.method.deleteRange, all);
+      await client.put("k", "end");
+    }
+
+    async function bodyFrom(server: BoundedServer, call: HttpCall) {
+      const raw = await stalledPost(server, call);
+      const heldBytes = server.usedBytes;
+      server.read(raw);
+      await waitFor(
+        "the last event",
+        () => raw.bodyOf(1).length > keyCount * valueBytes && server.usedBytes === 0,
+      );
+      const body = Buffer.from(raw.bodyOf(1));
+      raw.destroy();
+      // The next event may or may not have arrived.
+      return { heldBytes, start: digest(body.subarray(0, keyCount * valueBytes)) };
+    }
+
+    for (const [name, call] of Object.entries(httpWatches)) {
+      const { heldBytes, start } = await bodyFrom(bounded.server, call);
+      assert.ok(heldBytes < KiB * KiB, `${name}: ${heldBytes} bytes are held`);
+      assert.equal(start, (await bodyFrom(reference.server, call)).start, name);
+    }
+    await waitFor(
+      "the release of all pins",
+      () => (bounded.server.server.store.pins.oldest ?? Infinity) >= deletionRevision,
+    );
   });
+
+  it("is followed by the watcher's later events", async (t) => {
+    const { server, client } = await start(t);
+    await client.call(KV.method.deleteRange, all);
+    const raw = await stalledPost(server, httpWatches["JSON"]!);
+    await client.put("k", "end");
+    server.read(raw);
+
+    const lines = () => Buffer.from(raw.bodyOf(1)).toString().split("\n").slice(0, -1);
+    await waitFor("three responses", () => lines().length === 3);
+    assert.deepEqual(
+      lines().map((line) => JSON.parse(line).result.events?.length),
+      [undefined, keyCount, 1],
+    );
+  });
+
+  for (const name of ["JSON", "gRPC-web"]) {
+    it(`is aborted if a compaction cannot wait for a watcher over ${name}`, async (t) => {
+      const { server, client } = await start(t);
+      await client.call(KV.method.deleteRange, all);
+      const raw = await stalledPost(server, httpWatches[name]!);
+
+      const revision = await client.put("later", "");
+      await client.call(KV.method.compact, { revision: BigInt(revision) });
+      server.server.store.expireReads(revision as Revision);
+      server.read(raw);
+
+      assert.equal((await raw.response(1)).resetCode, internalError);
+      await waitFor(
+        "the cleanup",
+        () => server.server.watchHub.counts.watchers === 0 && server.usedBytes === 0,
+      );
+    });
+  }
+
+  const deletion = { ...allJson, prev_kv: true };
+  const nested = { success: [{ request_txn: { success: [{ request_delete_range: deletion }] } }] };
+  for (const [method, request] of Object.entries({ range: allJson, deleterange: deletion, txn: nested })) {
+    it(`of ${method} is unchanged, and is not held for a client that does not read`, async (t) => {
+      const path = `/v3/kv/${method}`;
+      const body = JSON.stringify(request);
+      const reference = await startReference(t);
+      const expected = await fetch(`http://127.0.0.1:${reference.server.port}${path}`, {
+        method: "POST",
+        body,
+      });
+
+      const { server } = await start(t, 512 * KiB, KiB * KiB);
+      const raw = await stalledPost(server, [path, "application/json", body]);
+      assert.ok(server.usedBytes < KiB * KiB, `${server.usedBytes} bytes are held`);
+
+      server.read(raw);
+      assert.equal(
+        digest((await raw.response(1)).body),
+        digest(new Uint8Array(await expected.arrayBuffer())),
+      );
+      await waitFor("the release of the send budget", () => server.usedBytes === 0);
+    });
+  }
+});
+
+it("a response that cannot be read again and does not fit into memory is rejected", async (t) => {
+  const { client } = await start(t, 512 * KiB, KiB * KiB);
+  const byValue = { ...all, sortTarget: 4, sortOrder: 1 };
+  for (const request of [byValue, { ...all, sortOrder: 2 }, { ...all, minModRevision: 1n }]) {
+    await assert.rejects(
+      client.call(KV.method.range, request),
+      /range needs more than 1048576 bytes of memory/,
+    );
+    assert.equal((await client.call(KV.method.range, { ...request, limit: 10n })).kvs.length, 10);
+  }
+  await assert.rejects(client.call(KV.method.range, { ...byValue, keysOnly: true }), /range needs more/);
+
+  const range: Op = { request: { case: "requestRange", value: all } };
+  const upper = remove({ key: bytesOf("k001190"), rangeEnd: all.rangeEnd });
+  for (const success of [[range], [put("a"), range], [upper, remove()]]) {
+    await assert.rejects(
+      client.call(KV.method.txn, { success }),
+      /would exceed 1048576 bytes; nothing was written/,
+    );
+  }
+  assert.equal((await client.call(KV.method.range, { ...all, countOnly: true })).count, BigInt(keyCount));
 });

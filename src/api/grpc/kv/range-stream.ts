@@ -59,7 +59,12 @@ function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, re
   const reservation = new ReadReservation(call, request.key.length + request.rangeEnd.length);
   // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other reads.
   const meter = isKeyOrdered(request) ? undefined : (bytes: number) => reservation.add(bytes);
-  const batches = server.store.rangeBatches(request, { rows: batchRows, bytes: batchBytes, meter }, true);
+  const heldBytesMax = server.settings.heldResponseBytesMax;
+  const batches = server.store.rangeBatches(
+    request,
+    { rows: batchRows, bytes: batchBytes, meter, heldBytesMax },
+    true,
+  );
   /** Rows that are held back because they may belong to the final chunk. */
   let waiting: Uint8Array = noRows;
   /** Reads and sends until the stream applies backpressure. Returns true when the range is complete. */

@@ -21,6 +21,7 @@ import {
   defaultBatches,
   hasRevisionFilters,
   isKeyOrdered,
+  rangeTooLarge,
 } from "../../../state/mvcc/read/range.ts";
 import type { ReadPins } from "../../../state/mvcc/read/read-pins.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
@@ -160,7 +161,7 @@ class RangeCall {
     const isInOrder =
       isKeyOrdered(request) && request.sortOrder !== SortOrder.descend && !hasRevisionFilters(request);
     const mayReread = isInOrder && requestBytes <= rereadKeyBytesMax && call.respondInBatches !== undefined;
-    const keptBytesMax = (mayReread && call.peer.sendBudget?.keptBytesMax) || Number.POSITIVE_INFINITY;
+    const keptBytesMax = mayReread ? call.peer.sendBudget?.keptBytesMax : undefined;
 
     runUnaryRead(server, {
       call,
@@ -214,17 +215,31 @@ interface EncodedResponse {
   readonly pins: ReadPins;
 }
 
-/** Reads and encodes a range. If the rows exceed `keptBytesMax`, it drops them and only measures the range. */
+/**
+ * Reads and encodes a range. If the rows exceed `keptBytesMax`, it drops them and only measures the range.
+ * @throws ResponseTooLargeError if there is no `keptBytesMax`, and the rows do not fit into memory.
+ */
 function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
   caller: Caller | undefined,
-  { keptBytesMax, reservation }: { readonly keptBytesMax: number; readonly reservation: ReadReservation },
+  {
+    keptBytesMax,
+    reservation,
+  }: { readonly keptBytesMax: number | undefined; readonly reservation: ReadReservation },
 ): Steps<EncodedResponse> {
   const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
   const meter = (bytes: number) => reservation.add(bytes);
   const { pins } = server.store;
-  const kept = yield* rowsWithin(server, request, { ...sizes, meter }, keptBytesMax);
+  const { heldResponseBytesMax: heldBytesMax = Number.POSITIVE_INFINITY } = server.settings;
+  const kept = yield* rowsWithin(
+    server,
+    request,
+    { ...sizes, meter, heldBytesMax },
+    keptBytesMax ?? heldBytesMax,
+  );
+  if (kept === undefined && keptBytesMax === undefined) throw rangeTooLarge(heldBytesMax);
+
   const range = kept ?? (yield* server.store.measureRange(request));
   checkNotStale(server, caller);
 

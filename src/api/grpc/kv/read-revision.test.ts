@@ -48,6 +48,7 @@ function delayedReadResponse(
   const server = {
     store,
     auth,
+    settings: {},
     readTimes: { now: () => 0, range: () => {}, rangeStream: () => {} },
     linearizable: (ready: () => void) => ready(),
     header: () => headerAt(store.revision),

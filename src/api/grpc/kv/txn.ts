@@ -13,7 +13,8 @@ import type { Steps } from "../../../lib/steps.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
-import { mayExceedResponseLimit, TxnResponseTooLargeError } from "../../../state/mvcc/read/txn-reads.ts";
+import { ResponseTooLargeError } from "../../../state/mvcc/read/range.ts";
+import { mayExceedResponseLimit, type TxnReadOptions } from "../../../state/mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
 import { runRead, runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
@@ -70,7 +71,8 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
   }
   const propose = (reservation?: ReadReservation) =>
     proposeTxn(server, call, { request, bytes: message, reservation });
-  if (mayExceedResponseLimit(request, server.settings.maxRequestBytes)) {
+  const { maxRequestBytes, heldResponseBytesMax } = server.settings;
+  if (mayExceedResponseLimit(request, maxRequestBytes, heldResponseBytesMax)) {
     checkResponseSize(server, call, { request, bytes: message }, propose);
   } else propose();
 }
@@ -125,12 +127,12 @@ function checkResponseSize(
     runUnaryRead(server, {
       call,
       requestBytes: bytes.length,
-      steps: (reservation) => server.store.checkTxnResponseSize(request, (size) => reservation.add(size)),
+      steps: (reservation) => server.store.checkTxnResponseSize(request, readOptions(server, reservation)),
       done: (_, reservation) => {
         propose(reservation);
         return true;
       },
-      failed: (error) => (error instanceof TxnResponseTooLargeError ? call.fail(error) : propose()),
+      failed: (error) => (error instanceof ResponseTooLargeError ? call.fail(error) : propose()),
     });
   };
   server.linearizable(
@@ -174,9 +176,13 @@ function* readAllowed(
   caller: Caller | undefined,
   reservation: ReadReservation,
 ): Steps<TxnResponse> {
-  const response = yield* server.store.readTxn(request, (bytes) => reservation.add(bytes));
+  const response = yield* server.store.readTxn(request, readOptions(server, reservation));
   checkNotStale(server, caller);
   return response;
+}
+
+function readOptions({ settings }: RpcServer, reservation: ReadReservation): TxnReadOptions {
+  return { meter: (bytes) => reservation.add(bytes), heldBytesMax: settings.heldResponseBytesMax };
 }
 
 /** The highest revision that a range of either branch names, or 0. */

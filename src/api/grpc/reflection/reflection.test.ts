@@ -30,7 +30,7 @@ function open(version = "v1") {
     );
   const query = async (request: Request) => {
     await send(request);
-    const response = fromBinary(ServerReflectionResponseSchema, Buffer.concat((await call.next())!));
+    const response = fromBinary(ServerReflectionResponseSchema, Buffer.concat([...(await call.next())!]));
     assert.deepEqual(response.originalRequest?.messageRequest, request);
     return response.messageResponse;
   };

@@ -1,5 +1,6 @@
 /** Sends a revision that is too large to hold, with the same message boundaries as `EncodedEvents.split`. */
 
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { EventRun } from "../../../codec/watch.ts";
 import { EncodedEvents, type ResponseEvents } from "../../../codec/watch-events.ts";
 import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
@@ -21,16 +22,17 @@ export interface LargeResponse {
 /** The steps throw what `LargeRevision.read` throws, unless a message is incomplete. They then fail the call. */
 export function writeLargeResponse(response: LargeResponse): WriteSteps {
   const isOneMessage = response.fragmentBytes === Number.POSITIVE_INFINITY;
-  const canSendParts = response.call.startMessage !== undefined;
-  return isOneMessage && canSendParts ? writeInParts(response) : writeMessages(response);
+  const { startMessage, writeInBatches } = response.call;
+  if (isOneMessage && startMessage !== undefined) return writeInParts(response);
+  if (isOneMessage && writeInBatches !== undefined) return writeAsSource(response);
+  return writeMessages(response);
 }
 
 function bytesOf(run: EventRun | undefined): number {
   return run?.sizes.reduce((sum, size) => sum + size, 0) ?? 0;
 }
 
-/** A gRPC message starts with its length, so the events are read twice. */
-function* writeInParts({ call, events, head }: LargeResponse): WriteSteps {
+function* measure(events: LargeRevision): Generator<boolean, number, undefined> {
   let eventBytes = 0;
   for (const run of events.read()) {
     const bytes = bytesOf(run);
@@ -38,7 +40,12 @@ function* writeInParts({ call, events, head }: LargeResponse): WriteSteps {
     eventBytes += bytes;
     yield true;
   }
+  return eventBytes;
+}
 
+/** A gRPC message starts with its length, so the events are read twice. */
+function* writeInParts({ call, events, head }: LargeResponse): WriteSteps {
+  const eventBytes = yield* measure(events);
   const start = head(false);
   const message = call.startMessage!(start.length + eventBytes);
   try {
@@ -54,6 +61,29 @@ function* writeInParts({ call, events, head }: LargeResponse): WriteSteps {
     // The client resumes its watches at this revision, and the first read then reports the cause.
   }
   message.abort();
+}
+
+/** Lets the transport read the events, which it does twice if it converts them to JSON. */
+function* writeAsSource({ call, events, head }: LargeResponse): WriteSteps {
+  const eventBytes = yield* measure(events);
+  const start = head(false);
+  let isReleased = false;
+
+  call.writeInBatches!(start.length + eventBytes, {
+    *read() {
+      yield start;
+      try {
+        for (const run of events.read()) yield* run?.parts ?? [undefined];
+      } catch {
+        // The client resumes its watches at this revision, and the first read then reports the cause.
+        throw new EtcdError(GrpcCode.unavailable, "etclite: the watch response cannot be completed");
+      }
+    },
+    release() {
+      isReleased = true;
+    },
+  });
+  while (!isReleased) yield false;
 }
 
 /** Holds the events of one message at a time. */

@@ -77,6 +77,8 @@ const sliceBytes = 48 * 1024;
 export function* encodeBase64Chunks(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   let held: Uint8Array = new Uint8Array(0);
   for (const chunk of chunks) {
+    // An empty chunk is a pause.
+    if (chunk.length === 0) yield chunk;
     for (let at = 0; at < chunk.length; at += sliceBytes) {
       const end = held.length - (held.length % 3);
       if (end > 0) yield encodeBase64(held.subarray(0, end));

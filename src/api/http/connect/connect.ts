@@ -18,10 +18,11 @@ import {
   type HttpResponse,
   inOneChunk,
 } from "../../../transport/http.ts";
-import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
+import { BatchedMessage } from "../../../transport/local/batched-message.ts";
+import { LocalCall, type ResponseMessage, sizeOf } from "../../../transport/local/local-call.ts";
 import { RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
-import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
+import { isSingleStep, messageJson, writeMessage } from "../json/responses.ts";
 import { streamJson, unsharedBytesMax } from "../json/stream-json.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
@@ -66,7 +67,14 @@ export function serveConnect(
   try {
     const { routes, records } = options;
     const timeoutMs = checkHeaders(protocol, headers);
-    const call = new LocalCall(routes, { path: method.path, metadata: headers, peer, timeoutMs, records });
+    const call = new LocalCall(routes, {
+      path: method.path,
+      metadata: headers,
+      peer,
+      timeoutMs,
+      records,
+      acceptsBatches: true,
+    });
     request.onAbort((reason) => call.cancel(reason));
     const exchange = { call, method, protocol, options };
 
@@ -205,14 +213,16 @@ function createDecoder(
 }
 
 /** Responds once the first response message is known. `first` is undefined if the call ended without one. */
-function respond(exchange: Exchange, first: MessageParts | undefined): HttpResponse | Promise<HttpResponse> {
+function respond(
+  exchange: Exchange,
+  first: ResponseMessage | undefined,
+): HttpResponse | Promise<HttpResponse> {
   return exchange.protocol.isJson ? runStep(() => responseOf(exchange, first)) : responseOf(exchange, first);
 }
 
-function responseOf(exchange: Exchange, first: MessageParts | undefined): HttpResponse {
+function responseOf(exchange: Exchange, first: ResponseMessage | undefined): HttpResponse {
   const { call, method, protocol } = exchange;
-  const isSingleStep = method.kind === "unary" && first !== undefined && sizeOf(first) <= singleStepBytesMax;
-  if (isSingleStep) {
+  if (method.kind === "unary" && first !== undefined && isSingleStep(first)) {
     call.release();
     const parts = protocol.isJson ? [messageJson(schemaOf(method.output), first, jsonOptions)] : first;
     if (protocol.trailer === undefined) return new CompleteResponse(protocol.head, parts);
@@ -234,20 +244,24 @@ function responseOf(exchange: Exchange, first: MessageParts | undefined): HttpRe
 /** Every message is one HTTP chunk. A message counts against the connection's send budget until its last part is read. */
 async function* responseChunks(
   exchange: Exchange,
-  first: MessageParts | undefined,
+  first: ResponseMessage | undefined,
 ): AsyncGenerator<Uint8Array, undefined> {
   const { call, protocol } = exchange;
   const onWire = (chunks: Iterable<Uint8Array>) => (protocol.isBase64 ? encodeBase64Chunks(chunks) : chunks);
   let error: EtcdError | undefined;
+  let isInMessage = false;
   try {
     for (let message = first; message; message = await call.next()) {
       const { length, parts } = await encode(exchange, message);
       const wireBytes = protocol.isBase64 ? 4 * Math.ceil(length / 3) : length;
+      isInMessage = true;
       yield* inOneChunk(wireBytes, onWire(coalesce(parts)));
+      isInMessage = false;
     }
   } catch (cause) {
-    // Without a trailer, only an aborted response shows that the body is incomplete.
-    if (protocol.trailer === undefined) throw cause;
+    call.cancel(cause);
+    // Where no trailer can follow, only an aborted response shows that the body is incomplete.
+    if (protocol.trailer === undefined || isInMessage) throw cause;
     error = EtcdError.from(cause);
   }
   if (protocol.trailer) yield* onWire([protocol.trailer(error)]);
@@ -255,7 +269,7 @@ async function* responseChunks(
 }
 
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
-async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Measured> {
+async function encode({ method, protocol }: Exchange, message: ResponseMessage): Promise<Measured> {
   const { length, parts } = protocol.isJson
     ? await convertToJson(method, message)
     : { length: sizeOf(message), parts: message };
@@ -265,8 +279,10 @@ async function encode({ method, protocol }: Exchange, message: MessageParts): Pr
   return { length: prefix.length + length, parts: prefixed(prefix, parts) };
 }
 
-function convertToJson(method: ServiceMethod, message: MessageParts): Measured | Promise<Measured> {
+function convertToJson(method: ServiceMethod, message: ResponseMessage): Measured | Promise<Measured> {
   const generate = () => writeMessage(schemaOf(method.output), message, jsonOptions);
+  if (message instanceof BatchedMessage) return measure(generate);
+
   const mayShare = method.kind !== "unary" && sizeOf(message) > unsharedBytesMax;
   return mayShare ? streamJson(`connect ${method.path}`, message, generate) : measure(generate);
 }
@@ -276,11 +292,16 @@ function* prefixed(prefix: Uint8Array, parts: Iterable<Uint8Array>): Generator<U
   yield* parts;
 }
 
-/** Joins small parts into chunks. Large parts pass through without being copied. */
+/** Joins small parts into chunks. Large parts pass through without being copied, and so do empty ones, which are pauses. */
 function* coalesce(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   for (const part of parts) {
+    if (part.length === 0) {
+      yield part;
+      continue;
+    }
+
     if (heldBytes > 0 && heldBytes + part.length > chunkBytes) {
       yield held.length === 1 ? held[0]! : Buffer.concat(held);
       held = [];

@@ -23,7 +23,8 @@ import {
   inOneChunk,
   PreparedHead,
 } from "../../../transport/http.ts";
-import { LocalCall, type MessageParts, sizeOf } from "../../../transport/local/local-call.ts";
+import { BatchedMessage } from "../../../transport/local/batched-message.ts";
+import { LocalCall, type ResponseMessage, sizeOf } from "../../../transport/local/local-call.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import {
@@ -38,7 +39,7 @@ import {
 import { RequestConverter } from "./convert-request.ts";
 import { gatewayPaths } from "./paths.ts";
 import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
-import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
+import { escapeHtml, isSingleStep, messageJson, type WriteOptions, writeMessage } from "./responses.ts";
 import { streamJson, unsharedBytesMax } from "./stream-json.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 
@@ -163,6 +164,7 @@ class GatewayExchange {
       peer: this.#peer,
       timeoutMs: this.#timeoutMs,
       records,
+      acceptsBatches: true,
     });
     this.#request.onAbort((reason) => call.cancel(reason));
     return call;
@@ -224,11 +226,11 @@ class GatewayExchange {
 
   // ---- response ----
 
-  #unaryResponse(call: LocalCall, outcome: MessageParts | EtcdError): HttpResponse {
+  #unaryResponse(call: LocalCall, outcome: ResponseMessage | EtcdError): HttpResponse {
     if (outcome instanceof EtcdError) return errorResponse(outcome);
 
     const output = schemaOf(this.#method.output);
-    if (sizeOf(outcome) <= singleStepBytesMax) {
+    if (isSingleStep(outcome)) {
       call.release();
       const json = messageJson(output, outcome, this.#writeOptions);
       return new CompleteResponse(okHead, [json], json.length > unchunkedBytesMax);
@@ -253,7 +255,7 @@ class GatewayExchange {
 
   /** Streams the responses as lines. Waits for the first message, because it determines the HTTP status. */
   async #streamingResponse(call: LocalCall): Promise<Response> {
-    let first: readonly Uint8Array[] | undefined;
+    let first: ResponseMessage | undefined;
     try {
       first = await call.next();
       if (first === undefined) return new Response(null, { status: 200 });
@@ -267,12 +269,14 @@ class GatewayExchange {
     let pieces: Iterator<Uint8Array, undefined> | undefined;
     let hasFailed = false;
     const next = async (): Promise<string | Uint8Array | undefined> => {
-      try {
-        // A long line is sent in pieces, which precede the next message.
-        const piece = pieces?.next().value;
-        if (piece !== undefined) return piece;
-        pieces = undefined;
+      if (hasFailed) return undefined;
 
+      // A long line is sent in pieces, which precede the next message. An error among them can only abort the response.
+      const piece = pieces?.next().value;
+      if (piece !== undefined) return piece;
+      pieces = undefined;
+
+      try {
         const message = first ?? (await call.next());
         first = undefined;
         if (message === undefined) return undefined;
@@ -282,9 +286,9 @@ class GatewayExchange {
         pieces = inOneChunk(line.length, line.parts);
         return pieces.next().value;
       } catch (error) {
-        // The error is the last line. The next call fails again, and ends the body.
-        if (hasFailed) return undefined;
+        // The error is the last line.
         hasFailed = true;
+        call.cancel(error);
         const { code, message } = EtcdError.from(error);
         return errorLine(code, message);
       }
@@ -295,18 +299,20 @@ class GatewayExchange {
     );
   }
 
-  #line(message: MessageParts): Uint8Array | Promise<Uint8Array | Measured> {
+  #line(message: ResponseMessage): Uint8Array | Promise<Uint8Array | Measured> {
     const output = schemaOf(this.#method.output);
     const options = { ...this.#writeOptions, escapeHtml: true };
-    if (sizeOf(message) <= unsharedBytesMax) {
-      return runStep(() => Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]));
-    }
-
     function* chunks(): Generator<Uint8Array> {
       yield lineStart;
       yield* writeMessage(output, message, options);
       yield lineEnd;
     }
+
+    if (message instanceof BatchedMessage) return measure(chunks);
+    if (sizeOf(message) <= unsharedBytesMax) {
+      return runStep(() => Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]));
+    }
+
     const encoding = this.#isPlain ? "plain" : "base64";
     return streamJson(`${encoding} ${output.typeName}`, message, chunks);
   }

@@ -7,11 +7,16 @@ import { type DescField, type DescMessage, fromBinary, ScalarType, toJson } from
 import { messageDepthLimit, Reader } from "../../../codec/protowire-read.ts";
 import { assert } from "../../../lib/assert.ts";
 import { concatBytes, noBytes } from "../../../lib/bytes.ts";
+import { BatchedMessage } from "../../../transport/local/batched-message.ts";
+import { type MessageParts, type ResponseMessage, sizeOf } from "../../../transport/local/local-call.ts";
 
 /** Approximate size of an output chunk, and of the input of one call to the library. */
 const chunkBytes = 16 * 1024;
 /** Converting a message of up to this size takes a few milliseconds at most. */
-export const singleStepBytesMax = 64 * 1024;
+const singleStepBytesMax = 64 * 1024;
+
+/** The fragment of JSON that stands for an empty part of the input. */
+const pause = "";
 
 export interface WriteOptions {
   /** Escape `<`, `>` and `&` as Go's encoding/json does. Used for streaming responses. */
@@ -22,23 +27,31 @@ export interface WriteOptions {
   readonly camelCase?: boolean;
 }
 
-/** Yields the JSON of the message that is the concatenation of `parts`. */
+/**
+ * Yields the JSON of the message that is the concatenation of `parts`, which it reads only as far as it needs them. An empty part
+ * is a pause, for which it yields a chunk that may be empty.
+ */
 export function* writeMessage(
   desc: DescMessage,
-  parts: readonly Uint8Array[],
+  parts: Iterable<Uint8Array>,
   options: WriteOptions = {},
 ): Generator<Buffer, void, undefined> {
   let chunk = "";
   for (const text of textsOf(desc, parts, options)) {
     chunk += text;
-    if (chunk.length < chunkBytes) continue;
+    if (text !== pause && chunk.length < chunkBytes) continue;
     yield Buffer.from(chunk);
     chunk = "";
   }
   if (chunk !== "") yield Buffer.from(chunk);
 }
 
-/** Like `writeMessage`, in one step. For messages of up to `singleStepBytesMax`. */
+/** Whether a message is small enough for `messageJson`. */
+export function isSingleStep(message: ResponseMessage): message is MessageParts {
+  return !(message instanceof BatchedMessage) && sizeOf(message) <= singleStepBytesMax;
+}
+
+/** Like `writeMessage`, in one step. */
 export function messageJson(desc: DescMessage, parts: readonly Uint8Array[], options: WriteOptions): Buffer {
   return Buffer.from(stringify(jsonOf(desc, parts, options), options));
 }
@@ -77,10 +90,15 @@ function stringify(json: unknown, options: WriteOptions): string {
 }
 
 /** Yields the JSON of a message in fragments. The elements of a repeated field must be adjacent in `parts`. */
-function* textsOf(desc: DescMessage, parts: readonly Uint8Array[], options: WriteOptions): Generator<string> {
+function* textsOf(desc: DescMessage, parts: Iterable<Uint8Array>, options: WriteOptions): Generator<string> {
   let previous: DescField | undefined;
   yield "{";
   for (const batch of batchesOf(parts)) {
+    if (batch === undefined) {
+      yield pause;
+      continue;
+    }
+
     const field = desc.fields.find((field) => field.number === batch.number);
     if (field === undefined) continue;
 
@@ -101,12 +119,12 @@ function valueTextsOf(field: DescField, batch: Batch, options: WriteOptions): It
 
   if (largeValue && field.scalar === ScalarType.BYTES) {
     // Where Uint8Array lacks `toBase64`, as on Node 22, the library builds the string one character at a time.
-    const bytes = Buffer.concat(largeValue);
+    const bytes = Buffer.concat([...largeValue]);
     if (options.textOf) return [stringify(options.textOf(bytes), options)];
     return [`"${bytes.toString("base64")}"`];
   }
 
-  const value = jsonOf(field.parent, encoded, options)[nameOf(field, options)];
+  const value = jsonOf(field.parent, [...encoded, ...(largeValue ?? [])], options)[nameOf(field, options)];
   if (value === undefined) return undefined;
 
   const text = stringify(value, options);
@@ -127,39 +145,39 @@ const closerOf = (field: DescField | undefined): string => (field?.fieldKind ===
 /** Adjacent occurrences of one field. */
 interface Batch {
   readonly number: number;
-  /** The occurrences with their tags. */
+  /** The occurrences with their tags, but without `largeValue`. */
   readonly encoded: Uint8Array[];
-  /** Set for a value larger than `chunkBytes`, which is always alone in its batch. */
-  readonly largeValue: Uint8Array[] | undefined;
+  /** Set for a value larger than `chunkBytes`, which is always alone in its batch. It can be read once, before the next batch. */
+  readonly largeValue?: Iterable<Uint8Array>;
 }
 
-function* batchesOf(parts: readonly Uint8Array[]): Generator<Batch> {
+/** Yields undefined for a pause. */
+function* batchesOf(parts: Iterable<Uint8Array>): Generator<Batch | undefined> {
   let batch: Batch | undefined;
   let batchBytes = 0;
   const input = new SplitMessage(parts);
-  while (input.more()) {
-    const { reader } = input;
-    const start = reader.at;
-    const tag = reader.tag();
-    const number = tag >>> 3;
-    const hasLength = isLengthDelimited(tag);
+  for (let next = input.advance(); next !== "end"; next = input.advance()) {
+    if (next === "pause") {
+      yield undefined;
+      continue;
+    }
 
-    // The head is the tag and one varint, which is either the field's value or its length.
-    const integer = reader.uint();
-    const length = hasLength ? integer : 0;
-    const head = reader.bytes.subarray(start, reader.at);
-    const value = input.take(length);
-
+    const { number, head, length } = input.readHead();
     batchBytes += head.length + length;
     if (batch?.number !== number || batchBytes > chunkBytes) {
       if (batch) yield batch;
-      const largeValue = length > chunkBytes ? value : undefined;
-      batch = { number, encoded: [], largeValue };
+      batch = { number, encoded: [] };
       batchBytes = head.length + length;
     }
 
     batch.encoded.push(head);
-    for (const view of value) batch.encoded.push(view);
+    if (length > chunkBytes) {
+      yield { ...batch, largeValue: input.value() };
+      batch = undefined;
+    }
+
+    // This also skips a large value of an unknown field.
+    for (const view of input.value()) batch?.encoded.push(view);
   }
   if (batch) yield batch;
 }
@@ -175,44 +193,67 @@ const fieldHeadBytes = 15;
 
 /** Reads a message that is split over several arrays at arbitrary offsets, without joining them. */
 class SplitMessage {
-  reader = new Reader(noBytes);
-  /** The parts after `reader`, in reverse order. */
-  readonly #unread: Uint8Array[];
+  #reader = new Reader(noBytes);
+  /** The rest of a part whose start was copied into `#reader`. */
+  #rest: Uint8Array | undefined;
+  readonly #unread: Iterator<Uint8Array, undefined>;
+  /** The bytes of the current field's value that have not been read. */
+  #valueBytes = 0;
 
-  constructor(parts: readonly Uint8Array[]) {
-    this.#unread = parts.toReversed();
+  constructor(parts: Iterable<Uint8Array>) {
+    this.#unread = parts[Symbol.iterator]();
   }
 
-  /** Whether another field follows. If so, `reader` holds its tag and its varint value or length. */
-  more(): boolean {
-    while (this.#unread.length > 0 && this.reader.end - this.reader.at < fieldHeadBytes) {
-      const part = this.#unread.pop()!;
-      if (!this.reader.more()) {
-        this.reader = new Reader(part);
+  /** Returns what follows the current field. */
+  advance(): "field" | "pause" | "end" {
+    while (this.#reader.end - this.#reader.at < fieldHeadBytes) {
+      const part = this.#nextPart();
+      if (part === undefined) break;
+      if (part.length === 0) return "pause";
+
+      if (!this.#reader.more()) {
+        this.#reader = new Reader(part);
         continue;
       }
 
       // The field's head may continue in the next part, so only that much of the part is copied.
-      this.reader = new Reader(concatBytes([this.reader.rest(), part.subarray(0, fieldHeadBytes)]));
-      if (part.length > fieldHeadBytes) this.#unread.push(part.subarray(fieldHeadBytes));
+      this.#reader = new Reader(concatBytes([this.#reader.rest(), part.subarray(0, fieldHeadBytes)]));
+      if (part.length > fieldHeadBytes) this.#rest = part.subarray(fieldHeadBytes);
     }
-    return this.reader.more();
+    return this.#reader.more() ? "field" : "end";
   }
 
-  /** Reads `length` bytes, as views into the parts. */
-  take(length: number): Uint8Array[] {
-    const views: Uint8Array[] = [];
-    let left = length;
-    for (;;) {
-      const view = this.reader.bytes.subarray(this.reader.at, this.reader.at + left);
-      views.push(view);
-      this.reader.at += view.length;
-      left -= view.length;
-      if (left === 0) return views;
+  /** Reads a tag and one varint, which is either the field's value or its length. */
+  readHead(): { readonly number: number; readonly head: Uint8Array; readonly length: number } {
+    const reader = this.#reader;
+    const start = reader.at;
+    const tag = reader.tag();
+    const integer = reader.uint();
+    this.#valueBytes = isLengthDelimited(tag) ? integer : 0;
+    return { number: tag >>> 3, head: reader.bytes.subarray(start, reader.at), length: this.#valueBytes };
+  }
 
-      assert(this.#unread.length > 0, "a response is truncated");
-      this.reader = new Reader(this.#unread.pop()!);
+  /** Reads the rest of the current field's value, as views into the parts. */
+  *value(): Generator<Uint8Array, void, undefined> {
+    while (this.#valueBytes > 0) {
+      if (!this.#reader.more()) {
+        const part = this.#nextPart();
+        assert(part !== undefined, "a response is truncated");
+        this.#reader = new Reader(part);
+      }
+
+      const reader = this.#reader;
+      const view = reader.bytes.subarray(reader.at, reader.at + this.#valueBytes);
+      reader.at += view.length;
+      this.#valueBytes -= view.length;
+      yield view;
     }
+  }
+
+  #nextPart(): Uint8Array | undefined {
+    const part = this.#rest ?? this.#unread.next().value;
+    this.#rest = undefined;
+    return part;
   }
 }
 

@@ -4,6 +4,7 @@
  * number of keys in the span, regardless of filters and limit.
  */
 
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { type EncodedRange, type RangeRequest, SortOrder, SortTarget } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
@@ -27,6 +28,21 @@ export interface BatchOptions {
   readonly bytes: number;
   /** Counts rows from the time they are read until they are encoded. */
   readonly meter?: Meter | undefined;
+  /** A sort that needs more memory than this throws `ResponseTooLargeError`. Default: no limit. */
+  readonly heldBytesMax?: number | undefined;
+}
+
+/** Has the code of etcd's `requestTooLarge`. Clients retry ResourceExhausted, and npm's etcd3 then fails all calls for 5 s. */
+export class ResponseTooLargeError extends EtcdError {
+  constructor(message: string) {
+    super(GrpcCode.invalidArgument, message);
+  }
+}
+
+export function rangeTooLarge(bytesMax: number): ResponseTooLargeError {
+  return new ResponseTooLargeError(
+    `etclite: the range needs more than ${bytesMax} bytes of memory. Set a limit, read it in ascending key order without revision filters, or give the member more memory`,
+  );
 }
 
 export const defaultBatches: BatchOptions = { rows: 256, bytes: 128 * 1024 };
@@ -357,7 +373,7 @@ function* inOtherOrder(
   const keysOnly = defersValues || (request.keysOnly && !byValue);
 
   const scan = new MergedScan(view, span, { keysOnly, filter, expectedRows });
-  const { rows, more } = yield* firstInOrder(scan, request, expectedRows, options.meter);
+  const { rows, more } = yield* firstInOrder(scan, request, expectedRows, options);
   const count = scan.done ? scan.liveKeys : yield* countLive(view, span);
 
   yield* inBatches(view, request, rows, options, defersValues);
@@ -372,7 +388,7 @@ function* firstInOrder(
   scan: MergedScan,
   request: RangeRequest,
   rowsMax: number,
-  meter: Meter | undefined,
+  { meter, heldBytesMax = Number.POSITIVE_INFINITY }: BatchOptions,
 ): Steps<{ readonly rows: Version[]; readonly more: boolean }> {
   const limit = limitOf(request);
   const byValue = request.sortTarget === SortTarget.value;
@@ -385,6 +401,7 @@ function* firstInOrder(
     const addedBytes = scan.fill(rows, rowsMax - droppedRows, defaultBatches.bytes);
     meter?.(addedBytes);
     heldBytes += addedBytes;
+    if (heldBytes > heldBytesMax) throw rangeTooLarge(heldBytesMax);
 
     const isLast = scan.done || rows.length + droppedRows === rowsMax;
     if (isLast || rows.length >= 2 * limit) {

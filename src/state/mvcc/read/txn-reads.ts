@@ -3,18 +3,19 @@
  * its response is not bounded by the size of the store. ../DESIGN.md explains where the limit is enforced.
  */
 
-import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { EncodedRange, RangeRequest, RequestOp, TxnRequest } from "../../../codec/kv.ts";
 import { emptyRangeRequest } from "../../../codec/range.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import type { KeySpan } from "../../../storage/backend/backend.ts";
+import { overlaps, writtenSpan } from "../write/prev-kv-limit.ts";
 import { rowOverheadBytes } from "./merged-scan.ts";
 import {
   type BatchOptions,
   collectRange,
   defaultBatches,
-  type Meter,
+  ResponseTooLargeError,
   readRange,
   readRevision,
   spanOfRequest,
@@ -23,6 +24,12 @@ import type { ReadView } from "./read-view.ts";
 
 /** The limit on the encoded key-value pairs of one response. */
 const txnResponseBytesMax = 128 * 1024 * 1024;
+
+export type TxnReadOptions = Pick<BatchOptions, "meter" | "heldBytesMax">;
+
+/** A member with little memory has a lower limit. */
+const limitWithin = (heldBytesMax = txnResponseBytesMax): number =>
+  Math.min(heldBytesMax, txnResponseBytesMax);
 
 const putsPerStep = 4096;
 
@@ -35,22 +42,24 @@ export class TxnReads {
   readonly #compacted: Revision;
   readonly #options: BatchOptions;
   readonly #mayReject: boolean;
+  readonly #bytesMax: number;
   #remainingBytes: number;
 
-  private constructor(compacted: Revision, bytesMax: number, mayReject: boolean, meter?: Meter) {
+  private constructor(compacted: Revision, bytesMax: number, mayReject: boolean, options?: TxnReadOptions) {
     this.#compacted = compacted;
+    this.#bytesMax = bytesMax;
     this.#remainingBytes = bytesMax;
     this.#mayReject = mayReject;
-    this.#options = meter === undefined ? defaultBatches : { ...defaultBatches, meter };
+    this.#options = options === undefined ? defaultBatches : { ...defaultBatches, ...options };
   }
 
-  /** Creates a reader for use outside apply. Its reads throw `TxnResponseTooLargeError` at the limit. */
-  static rejecting(compacted: Revision, meter?: Meter): TxnReads {
-    return new TxnReads(compacted, txnResponseBytesMax, true, meter);
+  /** Creates a reader for use outside apply. Its reads throw `ResponseTooLargeError` at the limit. */
+  static rejecting(compacted: Revision, options?: TxnReadOptions): TxnReads {
+    return new TxnReads(compacted, limitWithin(options?.heldBytesMax), true, options);
   }
 
   /**
-   * Creates a reader for apply, where reads must not fail. At twice the limit they omit the remaining pairs
+   * Creates a reader for apply, where reads must not fail. At twice the highest limit they omit the remaining pairs
    * and set `more`.
    */
   static truncating(compacted: Revision): TxnReads {
@@ -64,7 +73,7 @@ export class TxnReads {
     this.#remainingBytes -= range.bytes;
     if (!range.isTruncated) return range;
 
-    if (this.#mayReject) throw new TxnResponseTooLargeError();
+    if (this.#mayReject) throw txnTooLarge(this.#bytesMax);
     const { count } = yield* collectRange(view, { ...request, countOnly: true }, this.#options);
     return { ...range, count };
   }
@@ -72,17 +81,23 @@ export class TxnReads {
   /**
    * Counts the estimated response of `ops` against the limit, without executing their writes. Reads see
    * `view` and the earlier puts in `ops`. The estimate is an upper bound, because deletes and overwrites are
-   * not subtracted.
+   * not subtracted. Previous values that can be read again do not count, because they are not kept (`PrevKvLimit`).
    */
   *estimate(view: ReadView, ops: Iterable<RequestOp>): Steps<void> {
     const puts: EarlierPut[] = [];
+    const written: KeySpan[] = [];
     for (const op of ops) {
       const read = readOf(op);
-      if (read !== undefined) {
+      const span = writtenSpan(op);
+      const isSpanDeletion = op.kind === "deleteRange" && op.deleteRange.rangeEnd.length > 0;
+      const canReadAgain =
+        read !== undefined && isSpanDeletion && !written.some((other) => overlaps(other, span!));
+      if (read !== undefined && !canReadAgain) {
         yield* this.#countRows(view, read);
         yield* this.#countPutsSeenBy(read, puts);
       }
 
+      if (span !== undefined) written.push(span);
       if (op.kind === "put") puts.push({ key: toBinaryKey(op.put.key), value: op.put.value });
       yield;
     }
@@ -94,7 +109,7 @@ export class TxnReads {
     for (const batch of readRange(view.at(revision), request, this.#options)) {
       const bytes = batch?.bytes.length ?? 0;
       this.#remainingBytes -= bytes;
-      if (this.#remainingBytes < 0) throw new TxnResponseTooLargeError();
+      if (this.#remainingBytes < 0) throw txnTooLarge(this.#bytesMax);
 
       this.#options.meter?.(bytes);
       yield;
@@ -109,7 +124,7 @@ export class TxnReads {
       if (readsLatest && isInSpan) {
         const valueBytes = read.keysOnly ? 0 : value.length;
         this.#remainingBytes -= key.length + valueBytes + rowOverheadBytes;
-        if (this.#remainingBytes < 0) throw new TxnResponseTooLargeError();
+        if (this.#remainingBytes < 0) throw txnTooLarge(this.#bytesMax);
       }
 
       if ((index + 1) % putsPerStep === 0) yield;
@@ -117,14 +132,10 @@ export class TxnReads {
   }
 }
 
-/** Has the code of etcd's `requestTooLarge`. Clients retry ResourceExhausted, and npm's etcd3 then fails all calls for 5 s. */
-export class TxnResponseTooLargeError extends EtcdError {
-  constructor() {
-    super(
-      GrpcCode.invalidArgument,
-      `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
-    );
-  }
+function txnTooLarge(bytesMax: number): ResponseTooLargeError {
+  return new ResponseTooLargeError(
+    `etclite: transaction response would exceed ${bytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
+  );
 }
 
 /** Returns the oldest revision, from `compacted` to `current`, that any branch of a transaction reads. */
@@ -142,8 +153,12 @@ export function oldestRevisionOf(request: TxnRequest, current: Revision, compact
 }
 
 /** Whether the response could exceed the limit, judging by the request alone, if no pair is larger than `pairBytesMax`. */
-export function mayExceedResponseLimit(request: TxnRequest, pairBytesMax: number): boolean {
-  return pairsMax(request) * pairBytesMax > txnResponseBytesMax;
+export function mayExceedResponseLimit(
+  request: TxnRequest,
+  pairBytesMax: number,
+  heldBytesMax?: number,
+): boolean {
+  return pairsMax(request) * pairBytesMax > limitWithin(heldBytesMax);
 }
 
 function pairsMax({ success, failure }: TxnRequest): number {

@@ -47,13 +47,13 @@ export class PrevKvLimit {
   }
 }
 
-function writtenSpan(op: RequestOp): KeySpan | undefined {
+export function writtenSpan(op: RequestOp): KeySpan | undefined {
   if (op.kind === "put") return spanOf(toBinaryKey(op.put.key), "");
   if (op.kind !== "deleteRange") return undefined;
   return spanOf(toBinaryKey(op.deleteRange.key), toBinaryKey(op.deleteRange.rangeEnd));
 }
 
-function overlaps(a: KeySpan, b: KeySpan): boolean {
+export function overlaps(a: KeySpan, b: KeySpan): boolean {
   const startsBeforeEndOfB = b.to === undefined || a.from < b.to;
   const endsAfterStartOfB = a.to === undefined || a.to > b.from;
   return startsBeforeEndOfB && endsAfterStartOfB;
