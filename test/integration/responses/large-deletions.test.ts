@@ -125,6 +125,38 @@ describe("a deletion that exceeds the send budget", () => {
     assert.equal(events.filter(({ prevKv }) => prevKv?.value.length === valueBytes).length, keyCount);
   });
 
+  for (const overlap of [false, true]) {
+    it(`is not held for many watchers of ${overlap ? "overlapping" : "disjoint"} parts at once`, async (t) => {
+      const { server, client } = await start(t);
+      const partKeys = 100;
+      const keyAt = (index: number) => bytesOf(`k${String(index).padStart(6, "0")}`);
+      const clients: RawClient[] = [];
+      for (let part = 0; part < keyCount / partKeys; part++) {
+        const first = overlap ? part : part * partKeys;
+        const raw = await server.stalledClient();
+        watch(raw, [{ key: keyAt(first), rangeEnd: keyAt(first + partKeys), prevKv: true }]);
+        clients.push(raw);
+      }
+      const { watchHub } = server.server;
+      await waitFor("the watches", () => watchHub.counts.watchers === clients.length);
+
+      await client.call(KV.method.deleteRange, all);
+      await waitFor("the first events", () => server.usedBytes > 100 * KiB && !watchHub.hasWork);
+      assert.ok(server.usedBytes < 1500 * KiB, `${server.usedBytes} bytes are held`);
+
+      for (const raw of clients) server.read(raw);
+      await waitFor("all events", () => clients.every((raw) => raw.bodyOf(1).length > partKeys * valueBytes));
+      await waitFor("the end of the responses", () => server.usedBytes === 0);
+      for (const raw of clients) {
+        await raw.sync();
+        const counts = grpcMessages(raw.bodyOf(1)).map(
+          (bytes) => fromBinary(WatchResponseSchema, bytes).events.length,
+        );
+        assert.deepEqual(counts, [0, partKeys]);
+      }
+    });
+  }
+
   for (const fragment of [false, true]) {
     it(`ends ${fragment ? "a watch with fragments" : "the stream"} if a compaction cannot wait`, async (t) => {
       const { server, client } = await start(t);

@@ -87,7 +87,7 @@ export class WatchResponseWriter implements WatchSink {
     return this.#sendBudget.hasCapacity;
   }
 
-  /** A watcher starts in the past, so the next events may be a large batch from the store. */
+  /** The next events may be a large batch from the store, for example because a watcher starts in the past. */
   expectReplay(): void {
     this.#sendBudget.isReplaying = true;
   }

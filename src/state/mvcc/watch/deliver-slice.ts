@@ -40,7 +40,7 @@ export interface SliceDelivery extends SliceReader {
   /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
   readonly fallBehind: (watcher: StoreWatcher) => void;
   /**
-   * Moves a watcher whose previous values were not read to a catch-up cursor. Its `minRevision` is the first
+   * Moves a watcher whose events or previous values were not kept to a catch-up cursor. Its `minRevision` is the first
    * revision that it missed.
    */
   readonly defer: (watcher: StoreWatcher) => void;
@@ -111,6 +111,8 @@ class SliceSender {
   readonly #loads = new Map<WatcherStream, StreamLoad>();
   /** The streams that are full only because they have taken this slice as a large revision. */
   readonly #readingStreams = new Set<WatcherStream>();
+  /** The memory of all groups' batches. */
+  #keptBytes = 0;
   /** The work since the last pause. */
   #weight = 0;
 
@@ -121,11 +123,13 @@ class SliceSender {
   }
 
   *sendAll(matches: Matches): Steps<void> {
+    for (const { keptBytes } of matches.values()) this.#keptBytes += keptBytes;
+
     for (const [group, matched] of matches) {
       // Otherwise the encoded events of all groups would be in memory together.
       matches.delete(group);
-      if (matched.largeRevision === undefined) yield* this.#sendBatches(group, matched);
-      else yield* this.#sendLargeRevision(group, matched, matched.largeRevision);
+      if (matched.keepsEvents) yield* this.#sendBatches(group, matched);
+      else yield* this.#serveWithoutEvents(group, matched);
     }
     this.#pauseCrowded();
   }
@@ -135,9 +139,12 @@ class SliceSender {
       const batch = matched.batchFor(watcher);
       if (batch === undefined) continue;
 
+      // A new event may exceed the server's send budget, but many large batches must take turns.
+      const isEncoded = batch.encoded(watcher.prevKv) !== undefined;
+      if (!isEncoded && this.#keptBytes > matched.batchBytesMax) watcher.stream.sink.expectReplay?.();
+
       const obstacle = obstacleFor(watcher, matched, batch);
-      const mustEncode = obstacle === undefined && batch.encoded(watcher.prevKv) === undefined;
-      if (mustEncode) yield* encodeFor(this.#delivery, watcher, batch);
+      if (obstacle === undefined && !isEncoded) yield* encodeFor(this.#delivery, watcher, batch);
       this.#serve(watcher, batch, obstacle);
 
       if (this.#weight < stepWeight) continue;
@@ -146,11 +153,17 @@ class SliceSender {
     }
   }
 
-  *#sendLargeRevision(group: WatcherGroup, matched: GroupMatch, revision: Revision): Steps<void> {
+  *#serveWithoutEvents(group: WatcherGroup, matched: GroupMatch): Steps<void> {
+    const { largeRevision, deferredRevision } = matched;
+    const revision = (largeRevision ?? deferredRevision)!;
     for (const watcher of group.watchers) {
       const count = matched.countFor(watcher);
       if (watcher.minRevision > revision || count === 0) continue;
-      this.#serveLargeRevision(watcher, revision, count);
+
+      watcher.minRevision = revision;
+      if (largeRevision !== undefined) this.#serveLargeRevision(watcher, revision, count);
+      else if (isFull(watcher.stream)) this.#delivery.fallBehind(watcher);
+      else this.#delivery.defer(watcher);
 
       this.#weight++;
       if (this.#weight < stepWeight) continue;
@@ -163,7 +176,6 @@ class SliceSender {
     const delivery = this.#delivery;
     const { source, isSynced } = delivery;
     const { stream } = watcher;
-    watcher.minRevision = revision;
 
     if (isFull(stream) && !this.#readingStreams.has(stream)) {
       delivery.fallBehind(watcher);

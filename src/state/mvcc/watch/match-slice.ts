@@ -88,6 +88,7 @@ class SliceMatcher {
   #prevKvBytes = 0;
   #prevKvsWeight = 0;
   #keptBytes = 0;
+  #hasDeferredGroup = false;
   /** The groups that keep the current change. */
   readonly #keepers: GroupMatch[] = [];
 
@@ -97,7 +98,7 @@ class SliceMatcher {
 
   /** Whether the slice must end with the current revision. */
   get isFull(): boolean {
-    return this.#prevKvBytes >= sliceBytes || this.hasLargeGroup;
+    return this.#prevKvBytes >= sliceBytes || this.hasLargeGroup || this.#hasDeferredGroup;
   }
 
   add(version: Version): void {
@@ -107,9 +108,9 @@ class SliceMatcher {
     this.weight++;
 
     cursor.index.match(version.key, (group) => {
-      const matched = this.#matchOf(group);
+      const matched = this.matches.get(group) ?? this.#addGroup(group, version.modRevision);
       matched.count(version);
-      if (matched.largeRevision === undefined) keepers.push(matched);
+      if (matched.keepsEvents) keepers.push(matched);
       this.weight++;
     });
     if (keepers.length === 0) return;
@@ -129,11 +130,16 @@ class SliceMatcher {
     }
   }
 
-  #matchOf(group: WatcherGroup): GroupMatch {
-    let matched = this.matches.get(group);
-    if (matched === undefined) {
-      matched = new GroupMatch(group, this.#reader.source);
-      this.matches.set(group, matched);
+  /** Each of many groups may fit into a batch although they do not fit together. The later ones are left to another cursor. */
+  #addGroup(group: WatcherGroup, revision: Revision): GroupMatch {
+    const { source } = this.#reader;
+    const matched = new GroupMatch(group, source);
+    this.matches.set(group, matched);
+
+    const canDefer = revision >= source.compactRevision;
+    if (canDefer && this.#keptBytes > matched.batchBytesMax) {
+      matched.deferredRevision = revision;
+      this.#hasDeferredGroup = true;
     }
     return matched;
   }
@@ -199,8 +205,13 @@ export class GroupMatch {
   events: EventList;
   /** Set once the events exceed what all sinks of the group take as a batch. */
   largeRevision: Revision | undefined = undefined;
+  /** Set if the group's first event, in this revision, came too late to be kept. */
+  deferredRevision: Revision | undefined = undefined;
+  /** The largest batch that a sink of the group takes. */
+  readonly batchBytesMax: number = 0;
+  /** The memory of `events`, once they are encoded. */
+  keptBytes = 0;
   readonly #source: WatchSource;
-  #remainingBytes = 0;
   #puts = 0;
   #deletes = 0;
   /**
@@ -218,12 +229,16 @@ export class GroupMatch {
     const from = this.#prevKvsFrom;
     for (const { prevKv, stream, noPut, noDelete, minRevision } of group.watchers) {
       const batchBytesMax = stream.sink.large?.batchBytesMax ?? Number.POSITIVE_INFINITY;
-      this.#remainingBytes = Math.max(this.#remainingBytes, batchBytesMax);
+      this.batchBytesMax = Math.max(this.batchBytesMax, batchBytesMax);
 
       if (!prevKv || isFull(stream)) continue;
       if (!noPut) from.put = Math.min(from.put, minRevision);
       if (!noDelete) from.delete = Math.min(from.delete, minRevision);
     }
+  }
+
+  get keepsEvents(): boolean {
+    return this.largeRevision === undefined && this.deferredRevision === undefined;
   }
 
   count({ version }: Version): void {
@@ -238,12 +253,13 @@ export class GroupMatch {
 
   /** Adds an event that takes `bytes` of memory, or drops all events if that is too much. */
   keep(event: StoreEvent, bytes: number): void {
-    this.#remainingBytes -= bytes;
-    if (this.#remainingBytes >= 0) {
+    this.keptBytes += bytes;
+    if (this.keptBytes <= this.batchBytesMax) {
       this.events.push(event);
       return;
     }
     this.largeRevision = event.modRevision;
+    this.keptBytes = 0;
     this.events = new EventList(this.#source);
   }
 

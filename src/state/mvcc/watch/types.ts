@@ -39,6 +39,8 @@ export interface WatchSink {
    * a false result from any other method.
    */
   hasCapacity?(): boolean;
+  /** Until its next events, the stream has no capacity while the server's send budget is exceeded. */
+  expectReplay?(): void;
   /**
    * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
    * batch goes to all watchers that want the same events, and is already encoded for this watcher. Revisions may share a
