@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { concatBytes } from "../lib/bytes.ts";
 import { SnapshotResponseSchema } from "./gen/etcdserverpb/rpc_pb.ts";
 import { encodeSnapshotResponse } from "./snapshot.ts";
 
@@ -16,7 +17,7 @@ describe("SnapshotResponse", () => {
           version: "3.7.0",
         });
         assert.deepEqual(
-          encodeSnapshotResponse(remaining, blob, version),
+          concatBytes(encodeSnapshotResponse(remaining, blob, version)),
           toBinary(SnapshotResponseSchema, message),
         );
       }

@@ -107,9 +107,15 @@ class SnapshotCall {
       this.#hash.update(chunk);
       this.#sentBytes += chunk.length;
       const remaining = this.#snapshot.totalBytes - this.#sentBytes;
-      if (!this.#call.write(encodeSnapshotResponse(remaining, chunk, this.#version))) return;
+      if (!this.#send(remaining, chunk)) return;
       yield undefined;
     }
+  }
+
+  /** Queues `blob` without copying it. Returns false under backpressure. */
+  #send(remainingBytes: number, blob: Uint8Array): boolean {
+    const [head, ...payload] = encodeSnapshotResponse(remainingBytes, blob, this.#version);
+    return this.#call.writeSharedPayload(head, payload);
   }
 
   #end(): void {
@@ -120,7 +126,7 @@ class SnapshotCall {
       "total-bytes": this.#snapshot.totalBytes,
       "checksum-size": checksum.length,
     });
-    this.#call.write(encodeSnapshotResponse(0, checksum, this.#version));
+    this.#send(0, checksum);
     this.#call.end();
     this.#release();
     const took = formatGoDuration(this.#server.clock.monotonicMs() - this.#startMs);

@@ -27,6 +27,8 @@ export interface WalkOptions {
   readonly descending?: boolean;
   /** Maximum number of rows to visit. */
   readonly rowsMax: number;
+  /** Set if the visitor rarely stops before `rowsMax`. The first batch is then a full one, which saves a statement and its verification. */
+  readonly visitsAll?: boolean;
   /** Ends the walk between two batches once its loop is over, and keeps the batches small while the disk is slow. */
   readonly timer?: Pick<ReadTimer, "isDiskSlow" | "isLate">;
 }
@@ -116,7 +118,7 @@ export class KeyTable {
     let rest = span;
     let last: Row | undefined;
     let visited = 0;
-    let batchRows = firstBatchRows;
+    let batchRows = firstBatchRowsOf(options);
 
     for (;;) {
       const wanted = Math.min(batchRows, rowsMax - visited);
@@ -205,6 +207,10 @@ export class KeyTable {
     };
     return this.#walks[index];
   }
+}
+
+function firstBatchRowsOf({ visitsAll, timer }: WalkOptions): number {
+  return visitsAll && !timer?.isDiskSlow ? batchRowsMax : firstBatchRows;
 }
 
 /** Returns the bound that separates a row from those that a walk visits after it. */

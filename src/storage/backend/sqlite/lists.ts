@@ -29,6 +29,7 @@ interface HistoryOptions {
   readonly limit: number;
   readonly bytes: number;
   readonly upTo?: number | undefined;
+  readonly firstRows: number;
   /** The rows before a corrupt page are needed, so they must not be fetched together with it. */
   readonly isLenient?: boolean;
 }
@@ -38,6 +39,8 @@ interface HistoryOptions {
  * therefore small, and the later ones follow from the rows so far.
  */
 const firstBatchRows = 16;
+/** A hash or a snapshot uses every row, and reads the pages in their order. */
+const firstEncodedBatchRows = 128;
 const batchGrowth = 4;
 const batchBytes = 64 * 1024;
 
@@ -167,7 +170,7 @@ export class ListReader {
   ): Version[] {
     const versions: Version[] = [];
     try {
-      this.#readHistory(after, { limit, bytes, upTo, isLenient }, (row) => {
+      this.#readHistory(after, { limit, bytes, upTo, isLenient, firstRows: firstBatchRows }, (row) => {
         const version = this.#versionOf(row, isLenient);
         versions.push(version);
         return version.key.length + version.value.length;
@@ -186,7 +189,7 @@ export class ListReader {
     content: HistoryContent,
   ): DigestedVersion[] {
     const versions: DigestedVersion[] = [];
-    this.#readHistory(after, { limit, bytes }, (row) => {
+    this.#readHistory(after, { limit, bytes, firstRows: firstEncodedBatchRows }, (row) => {
       if (row.isSelfContained(true)) {
         versions.push(row);
         return row.keyEnd - row.start;
@@ -205,7 +208,7 @@ export class ListReader {
   #readHistory(after: HistoryPosition, options: HistoryOptions, use: (row: Row) => number): void {
     const isBatched = !options.isLenient && !this.#timer.isDiskSlow;
     const read = new HistoryRead(this.#file, this.#horizon, this.locate(after), options);
-    let wanted = isBatched ? Math.min(read.limit, firstBatchRows) : read.limit;
+    let wanted = isBatched ? Math.min(read.limit, options.firstRows) : read.limit;
 
     this.#timer.startLoop();
     while (wanted > 0) {

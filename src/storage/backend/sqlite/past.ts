@@ -17,7 +17,7 @@ import { readState } from "./state.ts";
 import { keyName, verifyMilestone } from "./verify-row.ts";
 
 /** Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us. */
-export const pastVisitsMax = 200;
+export const pastVisitsMax = 256;
 
 /** A sub-revision greater than any real one. */
 const lastSub = Number.POSITIVE_INFINITY;

@@ -71,6 +71,8 @@ export class ScanReader {
     if (options.limit <= 0) return { rows: [], rest: span };
 
     const { keys, rest } = this.#withDeleted(span, this.#visitLive(span, options), options);
+    if (areResult(keys, options)) return { rows: keys, rest };
+
     const locations = this.#locate(keys, options);
     const rows: Version[] = [];
     const done = this.#resolve(keys, locations, options, rows);
@@ -83,7 +85,13 @@ export class ScanReader {
   #visitLive(span: KeySpan, options: ScanPartOptions): VisitedPart {
     const { atRevision, limit, visits = visitsDefault, descending = false } = options;
     const { bytes = Number.POSITIVE_INFINITY } = options;
-    const walk = { descending, rowsMax: Math.min(limit, visits), timer: this.#timer };
+    // Without values, a part rarely reaches its size limit.
+    const walk = {
+      descending,
+      rowsMax: Math.min(limit, visits),
+      visitsAll: options.keysOnly === true,
+      timer: this.#timer,
+    };
     const keys: Row[] = [];
     let past = 0;
     let size = 0;
@@ -195,6 +203,14 @@ export class ScanReader {
     const bound = toBinaryKey(this.#codec.encode(descending ? rest.to! : rest.from));
     return rows.filter(({ key }) => (descending ? key >= bound : key < bound));
   }
+}
+
+/** Whether the rows of `cur` are themselves the versions to return, as in most parts of a scan without values. */
+function areResult(keys: readonly Row[], options: ScanPartOptions): boolean {
+  const mayReturnRows = options.arena !== undefined && !needsValues(options);
+  return (
+    mayReturnRows && keys.every((row) => row.modRevision <= options.atRevision && row.isSelfContained(false))
+  );
 }
 
 /** Returns the part of `span` that a scan has visited when `rest` is left. */
