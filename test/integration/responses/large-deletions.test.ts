@@ -355,8 +355,8 @@ describe("a response over HTTP that exceeds the send budget", () => {
 
 it("a response that cannot be read again and does not fit into memory is rejected", async (t) => {
   const { client } = await start(t, 512 * KiB, KiB * KiB);
-  const byValue = { ...all, sortTarget: 4, sortOrder: 1 };
-  for (const request of [byValue, { ...all, sortOrder: 2 }, { ...all, minModRevision: 1n }]) {
+  const byValue = { ...all, sortTarget: 4, sortOrder: 1 } as const;
+  for (const request of [byValue, { ...all, sortOrder: 2 }, { ...all, minModRevision: 1n }] as const) {
     await assert.rejects(
       client.call(KV.method.range, request),
       /range needs more than 1048576 bytes of memory/,

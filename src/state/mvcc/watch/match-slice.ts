@@ -87,7 +87,10 @@ class SliceMatcher {
   readonly #reader: SliceReader;
   #prevKvBytes = 0;
   #prevKvsWeight = 0;
+  /** Counts each event once, but includes those that a group has dropped. */
   #keptBytes = 0;
+  /** Excludes dropped events, but counts an event once per group. */
+  #groupBytes = 0;
   #hasDeferredGroup = false;
   /** The groups that keep the current change. */
   readonly #keepers: GroupMatch[] = [];
@@ -125,7 +128,9 @@ class SliceMatcher {
 
     for (const matched of keepers) {
       matched.events.packsAll = isOverBudget;
+      this.#groupBytes -= matched.keptBytes;
       matched.keep(event, bytes);
+      this.#groupBytes += matched.keptBytes;
       if (matched.largeRevision !== undefined) this.hasLargeGroup = true;
     }
   }
@@ -137,7 +142,8 @@ class SliceMatcher {
     this.matches.set(group, matched);
 
     const canDefer = revision >= source.compactRevision;
-    if (canDefer && this.#keptBytes > matched.batchBytesMax) {
+    const heldBytes = Math.min(this.#keptBytes, this.#groupBytes);
+    if (canDefer && heldBytes > matched.batchBytesMax) {
       matched.deferredRevision = revision;
       this.#hasDeferredGroup = true;
     }
