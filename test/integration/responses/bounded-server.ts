@@ -45,7 +45,7 @@ export class BoundedServer {
     sendLimits: SendLimits = limits,
     requestBytes = 256 * KiB * KiB,
     limitBytes?: number,
-    settings: Partial<EtcdServerSettings> = {},
+    settings: Pick<EtcdServerSettings, "heldResponseBytesMax"> = {},
   ): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,

@@ -5,6 +5,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { type SnapshotResponse, SnapshotResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import { OpenStreams } from "../../../server/auth/open-streams.ts";
@@ -32,8 +33,8 @@ class TestCall {
     this.capacity = capacity;
   }
 
-  write(message: Uint8Array): boolean {
-    this.messages.push(fromBinary(SnapshotResponseSchema, message));
+  writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean {
+    this.messages.push(fromBinary(SnapshotResponseSchema, concatBytes([head, ...payload])));
     return --this.capacity > 0;
   }
 

@@ -9,7 +9,6 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { KeySpan } from "../../../storage/backend/backend.ts";
-import { overlaps, writtenSpan } from "../write/prev-kv-limit.ts";
 import { rowOverheadBytes } from "./merged-scan.ts";
 import {
   type BatchOptions,
@@ -20,7 +19,7 @@ import {
   readRevision,
   spanOfRequest,
 } from "./range.ts";
-import type { ReadView } from "./read-view.ts";
+import { type ReadView, spanOf } from "./read-view.ts";
 
 /** The limit on the encoded key-value pairs of one response. */
 const txnResponseBytesMax = 128 * 1024 * 1024;
@@ -186,4 +185,17 @@ function readOf(op: RequestOp): RangeRequest | undefined {
   if (op.kind === "put" && op.put.prevKv) return { ...emptyRangeRequest(), key: op.put.key };
   if (op.kind !== "deleteRange" || !op.deleteRange.prevKv) return undefined;
   return { ...emptyRangeRequest(), key: op.deleteRange.key, rangeEnd: op.deleteRange.rangeEnd };
+}
+
+/** Returns the keys that an operation may change. */
+export function writtenSpan(op: RequestOp): KeySpan | undefined {
+  if (op.kind === "put") return spanOf(toBinaryKey(op.put.key), "");
+  if (op.kind !== "deleteRange") return undefined;
+  return spanOf(toBinaryKey(op.deleteRange.key), toBinaryKey(op.deleteRange.rangeEnd));
+}
+
+export function overlaps(a: KeySpan, b: KeySpan): boolean {
+  const startsBeforeEndOfB = b.to === undefined || a.from < b.to;
+  const endsAfterStartOfB = a.to === undefined || a.to > b.from;
+  return startsBeforeEndOfB && endsAfterStartOfB;
 }

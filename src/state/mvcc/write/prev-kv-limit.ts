@@ -4,9 +4,10 @@ import type { PrevKvCollector } from "../../../codec/delete-range.ts";
 import type { DeleteRangeRequest, RequestOp } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { KeySpan, Version } from "../../../storage/backend/backend.ts";
+import type { Version } from "../../../storage/backend/backend.ts";
 import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
 import { spanOf } from "../read/read-view.ts";
+import { overlaps, writtenSpan } from "../read/txn-reads.ts";
 
 export class PrevKvLimit {
   #remainingBytes: number;
@@ -45,16 +46,4 @@ export class PrevKvLimit {
     }
     return true;
   }
-}
-
-export function writtenSpan(op: RequestOp): KeySpan | undefined {
-  if (op.kind === "put") return spanOf(toBinaryKey(op.put.key), "");
-  if (op.kind !== "deleteRange") return undefined;
-  return spanOf(toBinaryKey(op.deleteRange.key), toBinaryKey(op.deleteRange.rangeEnd));
-}
-
-export function overlaps(a: KeySpan, b: KeySpan): boolean {
-  const startsBeforeEndOfB = b.to === undefined || a.from < b.to;
-  const endsAfterStartOfB = a.to === undefined || a.to > b.from;
-  return startsBeforeEndOfB && endsAfterStartOfB;
 }
