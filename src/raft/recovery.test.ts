@@ -185,6 +185,21 @@ describe("a majority that has lost committed entries unnoticed", () => {
     assert.throws(() => cluster.advance(5), LostEntriesError);
     assert.deepEqual(cluster.terms(1), [1, 1, 1]);
   });
+
+  it("stops a member that returns with more of them, although the leader's empty probe matches", () => {
+    const cluster = new Cluster({ size: 3, config: plain });
+    cluster.elect(1);
+    cluster.node(1).propose(["a", "b", "c", "d"].map((data) => createEntry(data)));
+    cluster.advance(2);
+    for (const id of [2, 3]) loseTail(cluster, id, 1, { isNoticed: false });
+
+    cluster.isolate(1);
+    cluster.elect(2);
+    cluster.node(2).propose([createEntry("large".repeat(100))]);
+    cluster.settle();
+    cluster.heal();
+    assert.throws(() => cluster.advance(5), LostEntriesError);
+  });
 });
 
 describe("an append that starts at or before the commit index", () => {

@@ -38,7 +38,11 @@ function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
   const { log } = raft;
   const { index } = message;
   // The follower acknowledged an entry that this log lacks, so one of the two members has since restarted.
-  if (index > log.last) return;
+  if (index > log.last) {
+    // If a majority has lost that entry, the old probe may match forever. One of this term shows the follower the conflict.
+    if (progress.state === "probe") progress.next = log.last + 1;
+    return;
+  }
 
   // A duplicate acknowledgment still ends a probe: the follower is responsive, so streaming can resume.
   const isNew = progress.acknowledge(index);
