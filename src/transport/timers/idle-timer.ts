@@ -1,5 +1,9 @@
 /** An idle timeout: fires when there has been no activity for `timeoutMs`. */
 import type { Clock, Timer } from "../../lib/clock.ts";
+import { alignedDelayMs } from "./aligned-delay.ts";
+
+/** Checks for activity at multiples of this part of the timeout. A peer stream sends its link heartbeats at the same times. */
+const checkFraction = 1 / 3;
 
 export class IdleTimer {
   readonly #clock: Clock;
@@ -36,7 +40,8 @@ export class IdleTimer {
   }
 
   #arm(delayMs: number): void {
-    const timer = this.#clock.after(delayMs, () => {
+    const checkMs = alignedDelayMs(this.#clock.monotonicMs(), delayMs, checkFraction * this.#timeoutMs);
+    const timer = this.#clock.after(Math.min(Math.ceil(checkMs), delayMs), () => {
       const leftMs = this.#leftMs;
       if (leftMs > 0) {
         this.#arm(Math.min(leftMs, this.#timeoutMs));

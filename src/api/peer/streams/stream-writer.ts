@@ -2,9 +2,11 @@
 import { Buffer } from "node:buffer";
 import type { Message } from "../../../codec/raftpb/message.ts";
 import { assert } from "../../../lib/assert.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { formatId } from "../../../state/membership/member.ts";
+import { untilNextMultipleMs } from "../../../transport/timers/aligned-delay.ts";
 import { IdleTimer } from "../../../transport/timers/idle-timer.ts";
 import { chunkHeadBytes, chunkTailBytes, type OutgoingStream, sealChunk } from "../exchange.ts";
 import { AppendEncoder } from "../frames/append-frames.ts";
@@ -39,6 +41,9 @@ function releaseBuffer(buffer: Buffer): void {
   if (buffer.length <= spareBytesMax && buffer.length > (spareBuffer?.length ?? 0)) spareBuffer = buffer;
 }
 
+/** A stream that was written to within this part of the interval needs no link heartbeat. */
+const quietFraction = 2 / 3;
+
 /** An encoded HTTP chunk: the first `length` bytes of `buffer`, of which `writtenBytes` have been written. */
 interface Batch {
   readonly buffer: Buffer;
@@ -57,8 +62,8 @@ export class StreamWriter {
   #isBlocked = false;
   /** Set by `endStream` until the queue is empty. */
   #isEnding = false;
-  /** Sends a link heartbeat when nothing else was written. */
-  readonly #quiet: IdleTimer;
+  #heartbeatTimer: Timer | undefined;
+  #writtenMs = Number.NEGATIVE_INFINITY;
   /** Write timeout, active while the socket is blocked. */
   readonly #stall: IdleTimer;
 
@@ -66,7 +71,6 @@ export class StreamWriter {
     this.#options = options;
     this.#logger = options.logger;
     this.#queue = new PeerSendQueue(options.limits);
-    this.#quiet = new IdleTimer(options.clock, options.limits.linkHeartbeatMs, () => this.#sendHeartbeat());
     this.#stall = new IdleTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
       const stream = this.#stream;
       this.#lose("write", "i/o timeout");
@@ -95,7 +99,7 @@ export class StreamWriter {
     });
     status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
-    this.#quiet.start();
+    this.#scheduleHeartbeat();
   }
 
   /**
@@ -131,7 +135,7 @@ export class StreamWriter {
       const batch = this.#batch ?? this.#nextBatch();
       if (batch === undefined && this.#isEnding) this.#detach((ended) => ended.end());
       if (batch === undefined) return;
-      this.#quiet.touch();
+      this.#writtenMs = this.#options.clock.monotonicMs();
       const start = batch.writtenBytes;
       batch.writtenBytes = Math.min(start + this.#options.limits.writeBytes, batch.length);
       const isLastPart = batch.writtenBytes === batch.length;
@@ -173,8 +177,18 @@ export class StreamWriter {
     this.flush();
   }
 
+  /** All streams of this process send their link heartbeats together, so that each side wakes up once. */
+  #scheduleHeartbeat(): void {
+    const { clock, limits } = this.#options;
+    const delayMs = untilNextMultipleMs(clock.monotonicMs(), limits.linkHeartbeatMs);
+    this.#heartbeatTimer = clock.after(delayMs, () => {
+      this.#scheduleHeartbeat();
+      const quietMs = clock.monotonicMs() - this.#writtenMs;
+      if (quietMs >= quietFraction * limits.linkHeartbeatMs) this.#sendHeartbeat();
+    });
+  }
+
   #sendHeartbeat(): void {
-    this.#quiet.start();
     // Pending messages already keep the stream alive.
     if (this.#isBlocked || this.#batch !== undefined || this.#queue.length > 0) return;
     this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
@@ -195,7 +209,7 @@ export class StreamWriter {
     if (stream === undefined) return false;
     this.#stream = undefined;
     this.#isEnding = false;
-    this.#quiet.stop();
+    this.#heartbeatTimer?.cancel();
     this.#stall.stop();
     const losesSome = this.#queue.length > 0 || this.#batch !== undefined || this.#isBlocked;
     this.#queue.clear();
