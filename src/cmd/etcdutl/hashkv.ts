@@ -4,12 +4,17 @@
  */
 
 import { stat } from "node:fs/promises";
+import { silentLogger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish } from "../../lib/steps.ts";
 import { textTable } from "../../lib/text-table.ts";
+import { Replay } from "../../replication/raft/replay.ts";
 import { openStopped } from "../../server/datadir/open-stopped.ts";
+import { unwrittenEntries } from "../../server/datadir/unwritten-entries.ts";
 import { MvccStore } from "../../state/mvcc/store.ts";
-import type { CommandCall } from "../flags/command.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import type { CommandCall, CommandOutput } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";
 import { rejectNonSnapshot } from "./hash-trailer.ts";
@@ -37,7 +42,7 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
     if (!isDir) await rejectNonSnapshot(nodeDisk, path);
 
     const hash = isDir
-      ? await hashDir(path, revision, flags.durationMs("timeout"))
+      ? await hashDir(path, revision, flags.durationMs("timeout"), output)
       : await hashFile(nodeDisk, path, revision);
     const print = printers[format];
     if (print === undefined) {
@@ -51,16 +56,32 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
   }
 }
 
-/** Hashes only the backend. After a clean shutdown, the WAL has no unapplied entries. */
-async function hashDir(dataDir: string, revision: number, timeoutMs: number): Promise<HashKv> {
+/** Includes the writes that a killed member has only in its WAL, but does not write them to the backend. */
+async function hashDir(
+  dataDir: string,
+  revision: number,
+  timeoutMs: number,
+  output: CommandOutput,
+): Promise<HashKv> {
   const { backend, close } = await openStopped(dataDir, timeoutMs);
   try {
-    const store = new MvccStore({ backend, leases: { has: () => false } });
+    const replayed = await withWalTail(dataDir, backend).catch((error: Error) => {
+      output.err(`Warning: hashing only the database, which lags after a crash: ${error.message}\n`);
+    });
+    const store = replayed ?? new MvccStore({ backend, leases: { has: () => false } });
     const { hash, hashRevision, compactRevision } = finish(store.hashByRevision(revision));
     return { hash, hashRevision, compactRevision: compactRevision > 0 ? compactRevision : -1 };
   } finally {
     await close();
   }
+}
+
+/** Resolves with undefined if the backend lacks nothing. */
+async function withWalTail(dataDir: string, backend: Backend): Promise<MvccStore | undefined> {
+  const entries = await unwrittenEntries(dataDir, backend);
+  if (entries.length === 0) return undefined;
+
+  return new Replay({ backend, clock: systemClock, logger: silentLogger }).preview(entries);
 }
 
 function rowOf({ hash, hashRevision, compactRevision }: HashKv): string[] {

@@ -16,6 +16,7 @@ import { minLeaseTtlSeconds } from "../../state/lease/lessor.ts";
 import { openState } from "../../state/load-state.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { createServerMetrics } from "../../state/metrics/server-metrics.ts";
+import type { MvccStore } from "../../state/mvcc/store.ts";
 import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { type EntrySource, StateMachine, type StateMachineSettings } from "../../state/state-machine.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
@@ -136,6 +137,21 @@ export class Replay implements EntrySource {
     }
   }
 
+  /**
+   * Applies the entries in memory only, ends the replay, and returns the resulting store. The backend remains unchanged.
+   * @throws as `apply` does.
+   */
+  async preview(entries: readonly Entry[]): Promise<MvccStore> {
+    const { writer, store } = this.#machine.storage;
+    await writer.halt();
+    try {
+      for (const entry of entries) await this.#applyNext(entry);
+    } finally {
+      await this.abandon();
+    }
+    return store;
+  }
+
   /** Calls `feed`, which applies the entries, and then finishes. Abandons the replay if `feed` fails. */
   async run<T>(feed: () => Promise<T>): Promise<T> {
     const result = await feed().catch(async (error: unknown) => {
@@ -227,15 +243,19 @@ export class Replay implements EntrySource {
   }
 }
 
-/** Applies the rest of a member's own WAL, except for the entries that it has rejected. @throws as `Replay.apply` does. */
-export async function replayAll(options: ReplayOptions, entries: readonly Entry[]): Promise<void> {
-  const records = options.backend.corruptionJournal?.records ?? [];
+/** Replaces the entries of a member's own WAL that it has rejected with empty ones. */
+export function withoutRejected(backend: Backend, entries: readonly Entry[]): Entry[] {
+  const records = backend.corruptionJournal?.records ?? [];
   const rejected = new Set<number>(
     records.flatMap((record) => (record.event === "rejected" ? record.index : [])),
   );
+  return entries.map((entry) => (rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry));
+}
+
+/** Applies the rest of a member's own WAL, except for the entries that it has rejected. @throws as `Replay.apply` does. */
+export async function replayAll(options: ReplayOptions, entries: readonly Entry[]): Promise<void> {
   const replay = new Replay({ ...options, skipsCorruptCompaction: true });
   await replay.run(async () => {
-    for (const entry of entries)
-      await replay.apply(rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry);
+    for (const entry of withoutRejected(options.backend, entries)) await replay.apply(entry);
   });
 }

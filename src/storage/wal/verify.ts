@@ -1,4 +1,5 @@
-/** Read-only verification of a WAL that is not in use, for the `check` command. */
+/** Read-only access to a WAL that is not in use, for the offline tools. */
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -6,7 +7,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { LogState } from "./log-state.ts";
 import { readLog } from "./read-log.ts";
-import { listSegments } from "./segment-list.ts";
+import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { WalCorruptError } from "./wal.ts";
 
 export interface WalReport {
@@ -29,6 +30,25 @@ export interface WalReport {
   readonly tornTail: { readonly file: string; readonly offset: number; readonly reason: string } | undefined;
   /** Files in the directory that are not part of the WAL. */
   readonly otherFiles: readonly string[];
+}
+
+/**
+ * Returns the entries after `from`, and the commit index that was last written.
+ * @throws WalCorruptError if any of them is corrupt or missing; WalIoError if a file cannot be read.
+ */
+export async function readWalTail(
+  dir: string,
+  from: RaftIndex,
+): Promise<{ entries: readonly Entry[]; commit: number }> {
+  const list = await listSegments(nodeDisk, dir);
+  if (list.segments.length === 0) throw new WalCorruptError(dir, 0, "no WAL segments");
+
+  const segments = segmentsFrom(list.segments, from);
+  const options = { disk: nodeDisk, clock: systemClock, dir, segments, from, keepEntries: true };
+  const { replay } = await readLog(options);
+  if (replay.base > from) throw new WalCorruptError(dir, 0, `the entries after ${from} are missing`);
+
+  return { entries: replay.entries, commit: replay.state.hardState?.commit ?? 0 };
 }
 
 /**
