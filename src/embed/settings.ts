@@ -24,9 +24,9 @@ export function settingsOf(config: Config): RaftServerSettings {
       memtableBytes: MiB,
       // The largest size at which a sealed and an active memtable do not pace proposals.
       busyMemtableBytes: Math.min(8 * MiB, memory.overlayBytes / 4),
-      // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
-      // backend writes per put, against 18 KB with 50 ms.
       memtableDelayMs: 5000,
+      // Pending writes are already durable in the WAL. With a shared log, the store is the only local copy.
+      ...(config.sharedLog === "" && { memtableDelayMsMax: 60_000 }),
       overlayBytesMax: memory.overlayBytes,
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,

@@ -418,6 +418,11 @@ export class MvccStore {
     for (const change of changes) this.#layers.active.setMeta(change);
   }
 
+  /** The metadata buckets that have changed since the last seal. */
+  changedBuckets(): string[] {
+    return [...this.#layers.active.meta.keys()];
+  }
+
   /** Advances the applied index for an entry that has no effect on the store. */
   applyNothing(index: RaftIndex, term: Term): void {
     this.#layers.begin(index);

@@ -30,7 +30,7 @@ class HeldBackend extends MemoryBackend {
 
 const defaultLimits = { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 };
 
-function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Promise<void>) {
+function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Promise<void>, entriesMax = 5) {
   const backend = new HeldBackend({});
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
@@ -40,7 +40,7 @@ function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Pr
     backend,
     clock,
     limits,
-    entriesMax: 5,
+    entriesMax,
     ...(beforeWrite && { beforeWrite }),
     onFatal: (error) => fatal.push(error.message),
     onFull: () => {},
@@ -69,6 +69,41 @@ const entry: Entry = {
   data: new Uint8Array(100),
 };
 const full = new Error("no space left");
+
+describe("a memtable that may wait for a minute", () => {
+  const limits = {
+    memtableBytes: 1e6,
+    memtableDelayMs: 5000,
+    memtableDelayMsMax: 60_000,
+    overlayBytesMax: 1e7,
+  };
+
+  /** Returns the seconds until the first write. Each second adds a row of `bytesAt` to `bucket`. */
+  async function secondsUntilWrite(bytesAt: (second: number) => number, bucket = "lease"): Promise<number> {
+    const { backend, store, writer, clock } = setUp(limits, undefined, Number.POSITIVE_INFINITY);
+    let second = 0;
+    for (; backend.lastIndex === 0 && second < 100; second++) {
+      const change = { bucket, key: `${second}`, value: new Uint8Array(bytesAt(second)) };
+      store.applyMeta([change], (second + 1) as RaftIndex, 1 as Term);
+      writer.applied();
+      await clock.advance(1000);
+    }
+    return second;
+  }
+
+  it("waits that long while it is small or keeps growing", async () => {
+    assert.equal(await secondsUntilWrite(() => 10), 60);
+    assert.equal(await secondsUntilWrite(() => 10_000), 60);
+  });
+
+  it("is written soon after a burst", async () => {
+    assert.equal(await secondsUntilWrite((second) => (second === 0 ? 100_000 : 10)), 10);
+  });
+
+  it("is written after the first delay if a start would read it", async () => {
+    assert.equal(await secondsUntilWrite(() => 10, "members"), 5);
+  });
+});
 
 describe("StoreWriter", () => {
   it("halts while it waits for disk space, and writes nothing afterwards", async () => {

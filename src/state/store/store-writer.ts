@@ -12,7 +12,9 @@ import type { Backend, Retry, SealedMemtable } from "../../storage/backend/backe
 import { storedKeyBytes } from "../../storage/backend/backend.ts";
 import { isStoreFull } from "../../storage/backend/errors.ts";
 import { expandedBytesOf } from "../../storage/backend/range-tombstone.ts";
+import { leaseBucket } from "../lease/lessor.ts";
 import type { MvccStore } from "../mvcc/store.ts";
+import { timesBucket } from "./revision-times.ts";
 import { WritePace } from "./write-pace.ts";
 
 export interface StoreWriterLimits {
@@ -25,6 +27,8 @@ export interface StoreWriterLimits {
   readonly busyMemtableBytes?: number;
   /** How long a smaller memtable waits for more changes. Even a tiny memtable writes several pages. */
   readonly memtableDelayMs: number;
+  /** The wait is repeated up to this total while that is worthwhile: see `#mayWaitLonger`. Default: `memtableDelayMs`. */
+  readonly memtableDelayMsMax?: number;
   /** Overlay size at which proposals wait for the backend. */
   readonly overlayBytesMax: number;
 }
@@ -64,6 +68,12 @@ export interface StoreWriterOptions {
 }
 
 const busyMs = 500;
+/** Any transaction writes about this much, so a smaller memtable is always worth a longer wait. */
+const smallMemtableBytes = 32 * 1024;
+/** A larger one waits while the last delay has added this part of its size. */
+const growthFractionMin = 1 / 16;
+/** A start reads the other buckets, such as the members and the users, before it replays the WAL. So do offline tools. */
+const deferrableBuckets: ReadonlySet<string> = new Set([leaseBucket, timesBucket]);
 
 interface HoldWaiter {
   readonly index: RaftIndex;
@@ -127,7 +137,7 @@ export class StoreWriter {
 
   /** Call after entries are applied. */
   applied(): void {
-    const { store, limits, clock } = this.#options;
+    const { store, limits } = this.#options;
     this.#options.recordTimes();
     const { overlayBytes } = store;
     const addedBytes = overlayBytes - this.#seenBytes;
@@ -139,7 +149,29 @@ export class StoreWriter {
     }
     if (this.#writing || this.#stopped) return;
     if (this.#isDue(overlayBytes) || this.#isAwaited()) this.#write();
-    else this.#timer ??= clock.after(limits.memtableDelayMs, () => this.#write());
+    else if (this.#timer === undefined) this.#wait(limits.memtableDelayMsMax ?? limits.memtableDelayMs, 0);
+  }
+
+  /** Writes the memtable within `leftMs`. It had `bytes` when the previous wait ended. */
+  #wait(leftMs: number, bytes: number): void {
+    const { store, limits, clock } = this.#options;
+    const endMs = clock.monotonicMs() + leftMs;
+    this.#timer = clock.after(Math.min(limits.memtableDelayMs, leftMs), () => {
+      const remainingMs = endMs - clock.monotonicMs();
+      const isLastWait = leftMs <= limits.memtableDelayMs || remainingMs <= 0;
+      if (isLastWait || !this.#mayWaitLonger(bytes)) this.#write();
+      else this.#wait(remainingMs, store.overlayBytes);
+    });
+  }
+
+  /** Whether more changes are likely to share the cost of the write. The rest of a burst would only occupy memory. */
+  #mayWaitLonger(previousBytes: number): boolean {
+    const { store } = this.#options;
+    const { overlayBytes } = store;
+    const isGrowing = overlayBytes - previousBytes >= growthFractionMin * overlayBytes;
+    if (overlayBytes >= smallMemtableBytes && !isGrowing) return false;
+
+    return store.changedBuckets().every((bucket) => deferrableBuckets.has(bucket));
   }
 
   /** Writes a memtable that heavy load has let grow, without waiting for another entry or for the delay. */

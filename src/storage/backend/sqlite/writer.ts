@@ -44,10 +44,12 @@ export interface WriterOptions extends ConnectionOptions {
 }
 
 /**
- * A smaller WAL is not checkpointed when idle. Recovering it is fast, whereas a checkpoint rewrites its pages
+ * An idle writer checkpoints a WAL of this size. Recovering a smaller one is fast, whereas a checkpoint rewrites its pages
  * and syncs two files, a cost that every occasional write would incur.
  */
-const idleWalBytesMin = 1024 * 1024;
+const idleWalBytesMax = 4 * 1024 * 1024;
+/** It also does so after a burst: if the WAL has grown by this much since the writer was last idle. */
+const burstWalBytes = 1024 * 1024;
 /** Defragmentation checkpoints a WAL of this size, which bounds both the disk space that it needs and each fsync. */
 const defragmentWalBytesMax = 1024 * 1024;
 /** Pages that one step of a defragmentation erases. */
@@ -90,6 +92,8 @@ export class SqliteWriter {
   #state: State;
   #durable: State;
   #bytesWritten = 0;
+  /** The size of the WAL when the writer was last idle, or 0 after a checkpoint. */
+  #idleWalBytes = 0;
   #isCheckpointBlocked = false;
   /**
    * The memtable that failed. Other memtables are rejected until it is written, to preserve their order.
@@ -410,6 +414,7 @@ export class SqliteWriter {
       this.#writeSeal(occasion);
       if (this.#runCheckpoint(mode)) {
         this.#durable = this.#state;
+        this.#idleWalBytes = 0;
         // The first commit shortens the file to `walBytesMax`, so it exceeds that again only when it is full.
         if (mode === "RESTART") this.#writeSeal("transaction");
       }
@@ -481,7 +486,10 @@ export class SqliteWriter {
 
   /** Idle maintenance: checkpoints a large WAL and releases SQLite's caches. */
   onIdle(): void {
-    if (this.#walBytes() >= idleWalBytesMin) this.checkpoint();
+    const bytes = this.#walBytes();
+    const followsBurst = bytes - this.#idleWalBytes >= burstWalBytes;
+    if (followsBurst || bytes >= idleWalBytesMax) this.checkpoint();
+    else this.#idleWalBytes = bytes;
     this.dropCache();
   }
 
