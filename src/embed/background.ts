@@ -38,7 +38,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       revisionAt: (timeMs) => retainedRevisionAt(server, timeMs),
     }),
     watchQuota({
-      clock: systemClock,
+      clock: server.tickTimers,
       logger: logger.at("mvcc"),
       compacts: config.autoCompactionNearQuota,
       ...quotaSourceOf(server),

@@ -11,8 +11,6 @@ import { readSecretFile } from "../transport/tls/cluster-secret.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { TrustedConnections } from "../transport/tls/trusted-connections.ts";
 
-const pollIntervalMs = 500;
-
 /** Whether the keys of auth tokens come from the cluster secret. */
 export const derivesTokens = (config: Config): boolean =>
   config.clusterSecretFile !== "" && !config.explicit.includes("auth-token");
@@ -62,7 +60,7 @@ export class ClusterTrust {
   watch(identities: readonly (TlsIdentity | undefined)[]): void {
     this.#identities = identities.filter((identity) => identity !== undefined);
     const reload = () => void this.#reload();
-    this.#watcher = watchFiles([this.#path], reload, pollIntervalMs);
+    this.#watcher = watchFiles([this.#path], reload);
     for (const identity of this.#identities) identity.onChange(reload);
     reload();
   }

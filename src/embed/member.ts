@@ -355,7 +355,7 @@ function startMonitor(
     server,
     flags: auto.settings,
     client: peerPort.finder,
-    clock: systemClock,
+    clock: server.tickTimers,
     logger: logger.at("bootstrap"),
     onFatal,
   });

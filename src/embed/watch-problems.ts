@@ -25,14 +25,18 @@ export function watchProblems(problems: Problems, watched: Watched): { stop(): v
   const catchUp = new CatchUpCheck(watched.server);
   problems.observe(() => faultsOf(watched, catchUp));
   registerProblemMetric(watched.metrics, () => problems.list());
-  const timer = setInterval(() => {
+
+  const { tickTimers, log } = watched.server;
+  const poll = () => {
+    timer = tickTimers.after(pollIntervalMs, poll);
     // A shared log monitors its own store.
-    if (!watched.server.log.dependency) catchUp.poll();
+    if (!log.dependency) catchUp.poll();
 
     const [first] = problems.list();
     watched.logger.status?.problem(first?.text);
-  }, pollIntervalMs);
-  return { stop: () => clearInterval(timer) };
+  };
+  let timer = tickTimers.after(pollIntervalMs, poll);
+  return { stop: () => timer.cancel() };
 }
 
 /** Anyone can read metrics, so they have only the kind. */

@@ -163,8 +163,14 @@ export function linearize(log: Pick<ReplicatedLog, "readIndex">): Promise<void> 
 
 /** Receives the events of a `ReplicatedLog`. */
 export interface LogListener {
-  /** Called once per heartbeat interval. */
-  tick(nowMs: number): void;
+  /**
+   * Called once per heartbeat interval while a proposal is pending or there is no leader. An idle member may call it less often: after
+   * up to four intervals, or 5 s if it has no peers.
+   * @param lateMs For how long this call was delayed, because the event loop was blocked or the process was paused.
+   */
+  tick(nowMs: number, lateMs: number): void;
+  /** Whether `tick` must be called in every heartbeat interval, even if the log is idle. Queried after each tick and input. */
+  needsEveryTick(): boolean;
   /** The leader, this member's role or the membership may have changed. */
   statusChanged(): void;
   /** This member has become the leader and has applied all entries of earlier terms. */

@@ -60,6 +60,7 @@ import {
 import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
+import { TickTimers } from "./tick-timers.ts";
 
 /** How long a member that cannot reach its leader delays the error "future revision". */
 const catchUpMsMax = 500;
@@ -68,6 +69,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
   readonly iterationClock: IterationClock;
+  readonly tickTimers: TickTimers;
   readonly logger: Logger;
   readonly log: Log;
   readonly machine: StateMachine;
@@ -105,13 +107,13 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #leaderCalls: LeaderCalls;
   readonly #clusterVersions: ClusterVersions;
   readonly #caughtUp = Promise.withResolvers<void>();
+  readonly #statusListeners = new Set<() => void>();
   readonly #removal = Promise.withResolvers<void>();
   #leaseEnds = 0;
   #isLearner = false;
   #hasFailed = false;
   #isStopping = false;
   #isRemoved = false;
-  #lastTickMs = 0;
   /** The wall-clock time of `start`. Set once this member has applied every entry that is older. */
   #startedMs: number | undefined;
 
@@ -127,6 +129,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.logger = logger;
     this.audit = options.audit;
     this.iterationClock = iterationClock;
+    this.tickTimers = new TickTimers(clock);
     this.#headerPrefix = headerPrefix({ clusterId: cluster.id, memberId: cluster.localId });
     this.corruption = new CorruptionPolicy({
       cluster,
@@ -216,7 +219,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   start(): Promise<void> {
     const { cluster } = this;
     this.corruptionChecks.start();
-    this.#lastTickMs = this.clock.monotonicMs();
     this.log.start();
     this.machine.storage.compaction.poke();
     this.quota.logQuota();
@@ -423,6 +425,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     return this.log.leader !== noMember;
   }
 
+  /** Calls `listener` whenever the leader or the membership may have changed, until the returned function is called. */
+  watchStatus(listener: () => void): () => void {
+    this.#statusListeners.add(listener);
+    return () => void this.#statusListeners.delete(listener);
+  }
+
   get isLeader(): boolean {
     return this.log.isLeader;
   }
@@ -456,7 +464,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   #logListener(): LogListener {
     return {
-      tick: (nowMs) => this.#tick(nowMs),
+      tick: (nowMs, lateMs) => this.#tick(nowMs, lateMs),
+      needsEveryTick: () => this.leases.needsEveryTick || this.#clusterVersions.mayChange,
       statusChanged: () => this.#statusChanged(),
       leaderReady: () => {
         this.leases.promote();
@@ -471,16 +480,16 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     };
   }
 
-  #tick(nowMs: number): void {
+  #tick(nowMs: number, lateMs: number): void {
     const { settings, metrics } = this.#options;
-    metrics.loopDelaySeconds.observe(Math.max(0, nowMs - this.#lastTickMs - settings.tickMs) / 1000);
-    this.#lastTickMs = nowMs;
+    metrics.loopDelaySeconds.observe(lateMs / 1000);
     this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
     this.availability.tick(nowMs);
     this.leases.tick();
     this.#clusterVersions.tick(nowMs);
     this.machine.storage.snapshots.tick(nowMs);
+    this.tickTimers.tick(nowMs);
   }
 
   #statusChanged(): void {
@@ -489,6 +498,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#updateServesAll();
     if (!this.isLeader) this.leases.demote();
     this.#leaderCalls.leaderChanged();
+    for (const listener of this.#statusListeners) listener();
   }
 
   #updateServesAll(): void {

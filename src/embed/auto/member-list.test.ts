@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { eventually } from "../../../test/framework/report.ts";
 import type { Config } from "../../config/config.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { parseMembers } from "../../server/known-members.ts";
@@ -33,7 +34,7 @@ async function restart(config: Config, live: string, { hasRemovedMembers = false
   const cluster = { members: () => members, member, hasRemovedMembers } as unknown as Cluster;
 
   const list = await open(config);
-  list.follow({ cluster, hasLeader });
+  list.follow({ cluster, hasLeader, watchStatus: () => () => {} });
   await list.stop();
   return open(config);
 }
@@ -58,6 +59,27 @@ describe("the list with which a member starts", () => {
       (await restart(configOf("b=2"), "c=3", { hasRemovedMembers: true })).initialCluster,
       "a=1,b=2",
     );
+  });
+
+  it("records a change that arrives while the file is being written", async () => {
+    const config = configOf("a=1");
+    let members = parseMembers("a=1,b=2");
+    let onStatus = () => {};
+    const cluster = { members: () => members, member: () => members[0] } as unknown as Cluster;
+    const watchStatus = (listener: () => void) => {
+      onStatus = listener;
+      return () => {};
+    };
+
+    const list = await open(config);
+    list.follow({ cluster, hasLeader: true, watchStatus });
+    members = parseMembers("a=1,b=2,c=3");
+    onStatus();
+    await eventually(
+      "the file has the change",
+      async () => (await open(config)).initialCluster === "a=1,b=2,c=3",
+    );
+    await list.stop();
   });
 
   it("lists a new member only once it has joined", async () => {

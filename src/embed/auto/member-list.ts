@@ -18,12 +18,12 @@ import {
 } from "../../server/known-members.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 
-const pollIntervalMs = 250;
 const retryMs = 60_000;
 
 interface RunningServer {
   readonly cluster: Cluster;
   readonly hasLeader: boolean;
+  watchStatus(listener: () => void): () => void;
 }
 
 export class MemberList {
@@ -32,9 +32,11 @@ export class MemberList {
   #record: MembersRecord | undefined;
   /** The JSON of the record in the file. */
   #stored: string | undefined;
-  #timer: Timer | undefined;
+  /** The server that is being followed, and the function that ends that. */
+  #followed: { readonly server: RunningServer; readonly unwatch: () => void } | undefined;
   #writing: Promise<void> | undefined;
-  #retryAtMs = 0;
+  #retry: Timer | undefined;
+  #hasFailed = false;
 
   private constructor(config: Config, logger: Logger, record: MembersRecord | undefined) {
     this.#config = config;
@@ -64,18 +66,24 @@ export class MemberList {
   follow(server: RunningServer): void {
     if (!recordsMembers(this.#config)) return;
 
-    this.#timer?.cancel();
-    this.#timer = systemClock.after(pollIntervalMs, () => this.follow(server));
-    this.#update(server);
+    this.#followed?.unwatch();
+    this.#followed = { server, unwatch: server.watchStatus(() => this.#update()) };
+    this.#update();
   }
 
   /** Resolves when no write is in progress. */
   async stop(): Promise<void> {
-    this.#timer?.cancel();
+    this.#followed?.unwatch();
+    this.#followed = undefined;
+    this.#retry?.cancel();
+    this.#retry = undefined;
     await this.#writing;
   }
 
-  #update({ cluster, hasLeader }: RunningServer): void {
+  #update(): void {
+    if (this.#followed === undefined) return;
+    const { cluster, hasLeader } = this.#followed.server;
+
     // A new member replays the memberships from before its own, and a removed one no longer receives changes.
     const isCurrent = hasLeader && cluster.member(cluster.localId) !== undefined;
     if (!isCurrent) return;
@@ -84,11 +92,12 @@ export class MemberList {
     const record = { initialClusterToken, initialCluster, members: this.#membersOf(cluster) };
     this.#record = record;
 
-    const mayWrite = this.#writing === undefined && systemClock.monotonicMs() >= this.#retryAtMs;
+    const mayWrite = this.#writing === undefined && this.#retry === undefined;
     if (!mayWrite || JSON.stringify(record) === this.#stored) return;
 
     this.#writing = this.#write(record).finally(() => {
       this.#writing = undefined;
+      this.#update();
     });
   }
 
@@ -107,10 +116,13 @@ export class MemberList {
       await writeMembersRecord(this.#config, record);
       this.#stored = JSON.stringify(record);
     } catch (error) {
-      const isFirstFailure = this.#retryAtMs === 0;
-      this.#retryAtMs = systemClock.monotonicMs() + retryMs;
-      if (!isFirstFailure) return;
+      this.#retry = systemClock.after(retryMs, () => {
+        this.#retry = undefined;
+        this.#update();
+      });
+      if (this.#hasFailed) return;
 
+      this.#hasFailed = true;
       this.#logger.warn("failed to record the membership", {
         path: membersFileOf(this.#config),
         error: messageOf(error),

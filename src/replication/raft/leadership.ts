@@ -38,7 +38,6 @@ export class RaftLeadership {
   /** When the last leader was lost; initially the start time. */
   #leaderlessSinceMs = 0;
   #fastForwardUntilMs = 0;
-  #lastTickMs = 0;
   /** When to fail the unapplied proposals that were sent to an earlier leader. */
   #failLostAtMs = Number.POSITIVE_INFINITY;
 
@@ -49,7 +48,6 @@ export class RaftLeadership {
   /** Call just before Raft starts. */
   start(nowMs: number): void {
     this.#leaderlessSinceMs = nowMs;
-    this.#lastTickMs = nowMs;
     this.#fastForwardUntilMs = this.#deps.settings.initialElectionTickAdvance
       ? nowMs + fastForwardWindowMs
       : 0;
@@ -145,10 +143,9 @@ export class RaftLeadership {
     });
   }
 
-  /** Call once per Raft tick. */
-  tick(nowMs: number): void {
-    if (this.isLeader) this.#reportLateHeartbeats(nowMs - this.#lastTickMs);
-    this.#lastTickMs = nowMs;
+  /** @see LogListener.tick */
+  tick(nowMs: number, lateMs: number): void {
+    if (this.isLeader) this.#reportLateHeartbeats(this.#deps.settings.tickMs + lateMs);
     this.#fastForwardFirstElection(nowMs);
   }
 

@@ -142,6 +142,7 @@ class Member {
       },
       onSoftState: ignore,
       onTick: ignore,
+      needsEveryTick: () => false,
       pauseAppends: ignore,
       isLogFull: () => false,
       onSnapshot: ignore,

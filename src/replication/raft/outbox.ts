@@ -62,7 +62,7 @@ class Link {
   heldSinceMs = 0;
   heartbeat: Message | undefined = undefined;
   heartbeatSinceMs = 0;
-  /** Raft's previous heartbeat unless it was skipped, and whether a response has arrived since. */
+  /** The last heartbeat that was not skipped, and whether a response has arrived since. */
   lastHeartbeat: Message | undefined = undefined;
   hasResponded = false;
   /** The last entry and the commit index of the latest append, whether held or sent. */
@@ -90,6 +90,10 @@ export class Outbox {
   #lastAck: Message | undefined;
   #lastIndex = 0;
   #term = 0;
+  /** Set during every second tick. */
+  #isSkippingTick = false;
+  /** Whether the latest of those ticks has sent a heartbeat after all. */
+  #hasFailedToSkip = true;
   #timer: Timer | undefined;
   #out: Message[] = [];
 
@@ -163,6 +167,13 @@ export class Outbox {
   tick(): void {
     this.#readQuorum = [];
     this.#lastAck = undefined;
+    this.#isSkippingTick = !this.#isSkippingTick && this.#options.electionTicks >= skippingElectionTicksMin;
+    if (this.#isSkippingTick) this.#hasFailedToSkip = false;
+  }
+
+  /** Whether the heartbeats of the next tick are expected to be skipped for all peers. */
+  get skipsNextTick(): boolean {
+    return !this.#isSkippingTick && !this.#hasFailedToSkip;
   }
 
   /** Sends the held messages and discards all knowledge of the peers. Call when the role changes, and on shutdown. */
@@ -172,7 +183,10 @@ export class Outbox {
     this.#term = this.#options.node.term;
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.tick();
+    this.#readQuorum = [];
+    this.#lastAck = undefined;
+    this.#isSkippingTick = false;
+    this.#hasFailedToSkip = true;
     this.#flush();
   }
 
@@ -281,10 +295,12 @@ export class Outbox {
   #skipsHeartbeat(link: Link, message: Message): boolean {
     const last = link.lastHeartbeat;
     const isRepeated = last?.commit === message.commit && compareBytes(last.context, message.context) === 0;
-    const skips = isRepeated && link.hasResponded && this.#options.electionTicks >= skippingElectionTicksMin;
-    link.lastHeartbeat = skips ? undefined : message;
+    if (this.#isSkippingTick && isRepeated && link.hasResponded) return true;
+
+    this.#hasFailedToSkip ||= this.#isSkippingTick;
+    link.lastHeartbeat = message;
     link.hasResponded = false;
-    return skips;
+    return false;
   }
 
   #addAfterHeld(message: Message): void {

@@ -47,6 +47,7 @@ function startFollower() {
     onReadState: ignore,
     onSoftState: ignore,
     onTick: ignore,
+    needsEveryTick: () => false,
     pauseAppends: (isPaused) => pauses.push(isPaused),
     isLogFull: () => false,
     onSnapshot: ignore,

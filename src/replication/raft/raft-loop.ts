@@ -7,7 +7,7 @@
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
 import { toError } from "../../lib/caught.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -18,7 +18,8 @@ import { ProposalQueue } from "../proposal-queue.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { LogReads } from "./log-reads.ts";
 import { Outbox } from "./outbox.ts";
-import { Staleness } from "./staleness.ts";
+import { Staleness, staleMs } from "./staleness.ts";
+import { Ticker } from "./ticker.ts";
 
 export interface RaftLoopOptions {
   readonly node: RawNode;
@@ -35,7 +36,10 @@ export interface RaftLoopOptions {
   readonly onSoftState: (state: SoftState) => void;
   /** Raft rejected these entries because this member was removed from the cluster. */
   readonly onRejected: (entries: readonly Entry[]) => void;
-  readonly onTick: () => void;
+  /** @see LogListener.tick */
+  readonly onTick: (lateMs: number) => void;
+  /** @see LogListener.needsEveryTick */
+  readonly needsEveryTick: () => boolean;
   readonly send: (messages: readonly Message[]) => void;
   /** While `isPaused`, the state machine cannot keep up, and the leader's appends should not be read. */
   readonly pauseAppends: (isPaused: boolean) => void;
@@ -53,6 +57,11 @@ export interface RaftLoopOptions {
 /** Received entries of this size are processed at once. */
 const receivedBytesMax = 512 * 1024;
 
+/** An idle follower waits for this many ticks. That spans a skipped heartbeat, so that each tick runs when a heartbeat arrives. */
+const followerTicksMax = 4;
+/** An idle member without peers ticks at this interval. */
+const soleIntervalMsMax = 5_000;
+
 const bytesOf = ({ entries }: Message): number => entries.reduce((bytes, { data }) => bytes + data.length, 0);
 
 export class RaftLoop {
@@ -66,7 +75,11 @@ export class RaftLoop {
   #isIterationScheduled = false;
   #processing = false;
   #needsRerun = false;
-  #timer: Timer | undefined;
+  readonly #ticker: Ticker;
+  /** The number of ticks in the latest plan. It doubles while the member is idle, so work that follows a request is not delayed for long. */
+  #intervalTicks = 1;
+  /** Set when Raft has run ticks that `onTick` has not reported. */
+  #hasTicked = false;
   #stopped = false;
   /**
    * Set while a snapshot is being installed. WAL writes that complete in the meantime are reported to Raft
@@ -86,6 +99,7 @@ export class RaftLoop {
   constructor(options: RaftLoopOptions) {
     this.#options = options;
     this.staleness = new Staleness(options);
+    this.#ticker = new Ticker(options.clock, options.tickMs, () => this.#iterate(this.#ticker.lateMs));
     this.#queue = new ProposalQueue({
       ...options,
       submit: (batch) => this.#submit(batch),
@@ -106,13 +120,13 @@ export class RaftLoop {
 
   /** Starts the election and heartbeat ticks. */
   start(): void {
-    this.#scheduleTick();
+    this.#ticker.start();
   }
 
   stop(): void {
     if (!this.#stopped) for (const ready of this.#unsaved.splice(0)) this.#save(ready);
     this.#stopped = true;
-    this.#timer?.cancel();
+    this.#ticker.stop();
     this.#queue.stop();
     this.#outbox.reset();
   }
@@ -178,6 +192,7 @@ export class RaftLoop {
   withNode(action: (node: RawNode) => void): void {
     if (this.#stopped) return;
     try {
+      this.#runDueTicks();
       action(this.#options.node);
     } catch (error) {
       this.#fail(error);
@@ -189,7 +204,10 @@ export class RaftLoop {
   #runSoon(): void {
     if (this.#isIterationScheduled) return;
     this.#isIterationScheduled = true;
-    this.#options.clock.nextIteration(() => this.flush());
+    this.#options.clock.nextIteration(() => {
+      this.#isIterationScheduled = false;
+      this.#iterate(0);
+    });
   }
 
   /** Number of entries waiting to be proposed. */
@@ -199,7 +217,6 @@ export class RaftLoop {
 
   /** Proposes the queued entries, as far as flow control allows, and processes the resulting work. */
   flush(): void {
-    this.#isIterationScheduled = false;
     if (this.#stopped) return;
     try {
       this.#stepForwarded();
@@ -384,25 +401,70 @@ export class RaftLoop {
     this.process();
   }
 
-  #scheduleTick(): void {
-    const { clock, tickMs, node, onTick } = this.#options;
-    this.#timer = clock.after(tickMs, () => {
-      if (this.#stopped) return;
-      try {
-        this.#outbox.tick();
-        node.tick();
+  /** Runs the ticks that are due, processes all pending work, and plans the next wake-up. */
+  #iterate(lateMs: number): void {
+    if (this.#stopped) return;
+
+    let hasTicked: boolean;
+    try {
+      this.#runDueTicks();
+      hasTicked = this.#hasTicked;
+      this.#hasTicked = false;
+      if (hasTicked) {
         this.staleness.tick();
-        this.#logReads.tick();
-        onTick();
-        this.#stepForwarded();
-      } catch (error) {
-        this.#fail(error);
-        return;
+        this.#options.onTick(lateMs);
       }
-      // A leader may have been elected, or blocked proposals may have expired.
-      if (this.#queue.isBlocked) this.flush();
-      else this.process();
-      this.#scheduleTick();
-    });
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+
+    this.flush();
+    if (this.#stopped) return;
+
+    if (hasTicked) this.#plan(Math.min(2 * this.#intervalTicks, this.#deferrableTicks()));
+    else if (this.#intervalTicks > 1 && this.#deferrableTicks() === 1) this.#plan(1);
+  }
+
+  #runDueTicks(): void {
+    for (let ticks = this.#ticker.takeDue(); ticks > 0; ticks--) {
+      this.#outbox.tick();
+      this.#options.node.tick();
+      this.#logReads.tick();
+      this.#hasTicked = true;
+
+      // The outbox must see the heartbeats of each tick before the next one starts.
+      if (ticks > 1 && this.#options.node.role === "leader") this.process();
+    }
+  }
+
+  #plan(ticks: number): void {
+    this.#intervalTicks = ticks;
+    this.#ticker.plan(ticks);
+    this.staleness.assumeCurrent(this.#isSole ? (ticks - 1) * this.#options.tickMs : 0);
+  }
+
+  /** The number of ticks of which only the last can have an effect, unless there is input. DESIGN.md has the reasons. */
+  #deferrableTicks(): number {
+    const { node, machine, needsEveryTick, tickMs, electionTicks } = this.#options;
+    const isLogSettled = node.appliedIndex === node.lastIndex && node.stableIndex === node.lastIndex;
+    const isIdle = isLogSettled && machine.proposals.count === 0 && !node.isRecovering;
+    if (!isIdle || !node.hasLeaderContact || needsEveryTick()) return 1;
+
+    if (this.#isSole) return Math.ceil(soleIntervalMsMax / tickMs);
+
+    // `Staleness` needs two ticks within its limit.
+    if (followerTicksMax * tickMs > staleMs / 2) return 1;
+    if (node.role === "leader") return this.#outbox.skipsNextTick ? 2 : 1;
+
+    // After a pause, these ticks run at once. They must leave time for the leader's messages to arrive.
+    return Math.max(1, Math.min(followerTicksMax, Math.floor(electionTicks / 2) - 1));
+  }
+
+  /** Whether this member is a leader without peers. */
+  get #isSole(): boolean {
+    const { role, confState } = this.#options.node;
+    const { voters, votersOutgoing, learners } = confState;
+    return role === "leader" && voters.length + votersOutgoing.length + learners.length === 1;
   }
 }

@@ -164,7 +164,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       onReadState: (index, context) => this.#reads.confirmed(index, context),
       onSoftState: (state) => this.#softStateChanged(state),
       onRejected: (entries) => this.#listener.dropped(entries),
-      onTick: () => this.#tick(),
+      onTick: (lateMs) => this.#tick(lateMs),
+      needsEveryTick: () => this.#reconciler?.isPending === true || this.#listener.needsEveryTick(),
       send: (messages) => this.#send(messages),
       pauseAppends: (isPaused) => (isPaused ? peers.pauseAppends() : peers.resumeAppends()),
       isLogFull: () => this.isLogFull(),
@@ -219,7 +220,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   get uncommittedMs(): number {
-    return this.#options.clock.monotonicMs() - this.#commitProgress.atMs;
+    const { node, clock } = this.#options;
+    return node.commitIndex === node.lastIndex ? 0 : clock.monotonicMs() - this.#commitProgress.atMs;
   }
 
   get lagMs(): number {
@@ -528,16 +530,16 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#listener.statusChanged();
   }
 
-  #tick(): void {
+  #tick(lateMs: number): void {
     const { node, clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
     const isWaiting = node.commitIndex < node.lastIndex && node.commitIndex === this.#commitProgress.index;
     if (!isWaiting) this.#commitProgress = { index: node.commitIndex, atMs: nowMs };
 
-    this.#leadership.tick(nowMs);
+    this.#leadership.tick(nowMs, lateMs);
     if (this.isStuck) this.#reads.failAll(errors.unhealthy());
     this.#reads.tick(requestTimeoutMs(settings));
-    this.#listener.tick(nowMs);
+    this.#listener.tick(nowMs, lateMs);
     const lostBefore = this.#leadership.lostBefore(nowMs);
     if (lostBefore !== undefined) this.#listener.proposalsLost(lostBefore);
     this.reconfiguration.retry();

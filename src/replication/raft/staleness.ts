@@ -27,6 +27,8 @@ export class Staleness {
   #lastProbeMs = Number.NEGATIVE_INFINITY;
   /** All entries that were committed at this time have been applied. */
   #caughtUpMs = Number.NEGATIVE_INFINITY;
+  /** `#caughtUpMs` follows the clock for this long. */
+  #assumedMs = 0;
   #caughtUpIndex = -1;
   #caughtUpTerm = 0 as Term;
 
@@ -36,7 +38,8 @@ export class Staleness {
 
   /** @see ReplicatedLog.lagMs */
   get lagMs(): number {
-    return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
+    const nowMs = this.#options.clock.wallMs();
+    return Math.abs(nowMs - this.#caughtUpAt(nowMs));
   }
 
   /** Whether this member has been current since its start, but not within the last second. */
@@ -46,11 +49,21 @@ export class Staleness {
 
   /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
-    const { node, clock } = this.#options;
-    return node.term !== this.#caughtUpTerm || !isWithin(staleMs, this.#caughtUpMs, clock.wallMs());
+    return this.#options.node.term !== this.#caughtUpTerm || this.lagMs >= staleMs;
   }
 
-  /** Call once per Raft tick. */
+  /** Keeps the lag from growing for `durationMs`, in which nothing can be committed without this member. Replaces an earlier call. */
+  assumeCurrent(durationMs: number): void {
+    if (this.#assumedMs > 0) this.#caughtUpMs = this.#caughtUpAt(this.#options.clock.wallMs());
+    this.#assumedMs = durationMs;
+  }
+
+  #caughtUpAt(nowMs: number): number {
+    const passedMs = Math.max(0, nowMs - this.#caughtUpMs);
+    return this.#caughtUpMs + Math.min(passedMs, this.#assumedMs);
+  }
+
+  /** Call after one or more Raft ticks. */
   tick(): void {
     const { node, machine, clock } = this.#options;
     const nowMs = clock.wallMs();

@@ -23,7 +23,7 @@ const halfLifeMs = 20_000;
 
 export interface WalStallMonitorOptions {
   readonly node: Pick<RawNode, "role" | "lastIndex" | "stableIndex" | "followersIndex">;
-  /** The interval between calls of `tick`. */
+  /** The interval between calls of `tick` while entries are pending. */
   readonly tickMs: number;
   /** Transfers leadership to the member with the longest log. */
   readonly transferLeadership: (ownMs: number, followersMs: number) => void;
@@ -49,11 +49,12 @@ export class WalStallMonitor {
   readonly #own = new EntryTimer();
   readonly #followers = new EntryTimer();
   #stable = -1;
-  /** When the WAL last completed a write or had nothing to write. */
+  /** When the WAL last completed a write or had nothing to write. Undefined while it had nothing at the last tick. */
   #lastProgressMs: number | undefined;
   /** Decaying maximum of the time in which a quorum of followers acknowledged an entry. */
   #followersMs = 0;
   #lateMs = 0;
+  #tickedMs = 0;
   #nextTryMs = 0;
 
   constructor(options: WalStallMonitorOptions) {
@@ -64,18 +65,23 @@ export class WalStallMonitor {
   tick(nowMs: number): void {
     const { node, tickMs, transferLeadership } = this.#options;
     const { stableIndex, lastIndex, followersIndex } = node;
-    if (stableIndex !== this.#stable || lastIndex === stableIndex) this.#lastProgressMs = nowMs;
+    if (lastIndex === stableIndex) this.#lastProgressMs = undefined;
+    else if (stableIndex !== this.#stable) this.#lastProgressMs = nowMs;
+    else this.#lastProgressMs ??= nowMs - tickMs;
     this.#stable = stableIndex;
+    // An idle leader runs two ticks at once.
+    const passedMs = Math.min(nowMs - this.#tickedMs, 2 * tickMs);
+    this.#tickedMs = nowMs;
     const ownMs = this.#own.waitedMs(stableIndex, lastIndex, nowMs);
     const followersMs = this.#followers.waitedMs(followersIndex, lastIndex, nowMs);
     if (node.role !== "leader") {
       this.#followersMs = this.#lateMs = 0;
       return;
     }
-    this.#followersMs = Math.max(followersMs, this.#followersMs * 0.5 ** (tickMs / halfLifeMs));
+    this.#followersMs = Math.max(followersMs, this.#followersMs * 0.5 ** (passedMs / halfLifeMs));
     const limitMs = Math.max(lateMinMs, lateFactor * (this.#followersMs + tickMs));
     const isLate = followersIndex > stableIndex && ownMs >= limitMs;
-    this.#lateMs = Math.max(0, this.#lateMs + (isLate ? tickMs : -recoveryRate * tickMs));
+    this.#lateMs = Math.max(0, this.#lateMs + (isLate ? tickMs : -recoveryRate * passedMs));
     if (!isLate || this.#lateMs < lateTotalMs || nowMs < this.#nextTryMs) return;
     this.#nextTryMs = nowMs + retryAfterMs;
     transferLeadership(ownMs, this.#followersMs);

@@ -591,13 +591,14 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   #scheduleTick(): void {
     const { clock, settings } = this.#options;
+    const dueMs = clock.monotonicMs() + settings.tickMs;
     this.#tickTimer = clock.after(settings.tickMs, () => {
       this.#scheduleTick();
-      this.#run(() => this.#tick());
+      this.#run(() => this.#tick(dueMs));
     });
   }
 
-  #tick(): void {
+  #tick(dueMs: number): void {
     const nowMs = this.#options.clock.monotonicMs();
 
     this.#caller.reportProgress();
@@ -606,7 +607,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
     this.#stayCaughtUp();
     this.#expireRequests();
-    this.#listener.tick(nowMs);
+    this.#listener.tick(nowMs, Math.max(0, nowMs - dueMs));
 
     const isLeaderReady = this.isLeader && this.#appliedTerm === this.term;
     this.#snapshots.tick(isLeaderReady, nowMs);

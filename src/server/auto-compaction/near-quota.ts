@@ -14,7 +14,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { AutoCompactor } from "./auto-compactor.ts";
 
 export interface NearQuotaOptions {
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly logger: Logger;
   /** Whether history may be compacted to free space. */
   readonly compacts: boolean;

@@ -61,6 +61,7 @@ export interface CorruptionChecksOptions {
   /** Stops the server, so that it halts or its data can be replaced. */
   readonly onFatal: (error: Error) => void;
   readonly server: {
+    readonly tickTimers: Pick<Clock, "after">;
     readonly corruption: CorruptionPolicy;
     readonly maintenance: { moveLeader(to: MemberId): Promise<void> };
     propose(request: ProposedRequest): void;
@@ -289,7 +290,7 @@ export class CorruptionChecks {
     { isDue = () => this.#options.log.isLeader, firstMs }: { isDue?: () => boolean; firstMs?: number } = {},
   ): void {
     const delayMs = firstMs ?? (typeof ms === "number" ? ms : ms());
-    const timer = this.#options.clock.after(delayMs, () => {
+    const timer = this.#options.server.tickTimers.after(delayMs, () => {
       this.#timers.delete(timer);
       void this.#attempt(check, isDue).then(() => {
         if (!this.#stopped) this.#every(ms, check, { isDue });

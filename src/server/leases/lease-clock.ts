@@ -12,7 +12,7 @@ const ticksMissedMax = 3;
 
 export interface LeaseClockOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
-  /** `--heartbeat-interval`: how often `tick` is called, in milliseconds. */
+  /** `--heartbeat-interval`: how often `tick` is called while a lease can expire, in milliseconds. */
   readonly tickMs: number;
   /** Whether this member's log has been unable to write for longer than an election timeout. */
   readonly isLogStalled: () => boolean;

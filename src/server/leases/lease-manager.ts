@@ -126,7 +126,13 @@ export class LeaseManager {
     forEachYielding(this.#takeWaiters(), clock, ({ id, done }) => forwardRenewal(id, done));
   }
 
-  /** Call once per Raft tick. */
+  /** Whether a lease can expire here. `LeaseClock` would take a skipped tick for a pause, and extend the lease. */
+  get needsEveryTick(): boolean {
+    const { lessor } = this.#options;
+    return lessor.isPrimary && lessor.size > 0;
+  }
+
+  /** @see LogListener.tick */
   tick(): void {
     this.#clock.tick();
     const nowMs = this.nowMs();

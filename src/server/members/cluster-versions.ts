@@ -57,10 +57,16 @@ export class ClusterVersions {
     this.#fetchVersions((versions) => this.#propose(versions));
   }
 
+  /** Whether this member has to compare the members' versions periodically. */
+  get mayChange(): boolean {
+    const { log, cluster } = this.#options;
+    return log.isLeader && (cluster.version !== clusterVersion || cluster.downgrade.enabled);
+  }
+
   /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
     const { log, cluster } = this.#options;
-    const { version, downgrade } = cluster;
+    const { downgrade } = cluster;
     const isRoundDue = nowMs >= this.#nextRoundMs;
     const isCheckDue = nowMs >= this.#nextCheckMs;
     if (!log.isLeader) return;
@@ -68,8 +74,7 @@ export class ClusterVersions {
     if (isRoundDue) this.#nextRoundMs = nowMs + roundMs;
     if (isCheckDue) this.#nextCheckMs = nowMs + this.#checkMs;
 
-    const mayChange = version !== clusterVersion || downgrade.enabled;
-    if (isRoundDue && mayChange) this.#fetchVersions((versions) => this.#propose(versions));
+    if (isRoundDue && this.mayChange) this.#fetchVersions((versions) => this.#propose(versions));
     if (isCheckDue && downgrade.enabled) this.#fetchVersions((versions) => this.#endDowngrade(versions));
   }
 

@@ -10,7 +10,7 @@ async function proposalsBeside(peerUrl: string): Promise<number> {
   const members: object[] = [];
   let proposals = 0;
   const server = {
-    clock: new FakeClock(),
+    tickTimers: new FakeClock(),
     logger: silentLogger,
     hasLeader: true,
     cluster: { localId: 1n, members: () => members },

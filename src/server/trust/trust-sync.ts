@@ -62,9 +62,9 @@ export class TrustSync {
   }
 
   #repeat(task: string, afterFailureMs: number, step: () => Promise<void>): void {
-    const { clock, logger } = this.#options.server;
+    const { tickTimers, logger } = this.#options.server;
     const schedule = (delayMs: number) => {
-      if (!this.#isStopped) this.#timers.set(task, clock.after(delayMs, run));
+      if (!this.#isStopped) this.#timers.set(task, tickTimers.after(delayMs, run));
     };
     const onFailure = (error: unknown) => {
       logger

@@ -151,7 +151,7 @@ function createHistograms(metrics: Metrics) {
     ),
     loopDelaySeconds: metrics.histogram(
       "etclite_event_loop_delay_seconds",
-      "Event loop delay in seconds, sampled on each Raft tick.",
+      "Event loop delay in seconds, sampled when Raft ticks.",
       exponentialBounds(0.001, 2, 12),
     ),
   };

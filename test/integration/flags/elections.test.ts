@@ -66,8 +66,8 @@ describe("--initial-election-tick-advance", () => {
     } as unknown as LeadershipDependencies;
     const leadership = new RaftLeadership(deps);
     leadership.start(0);
-    leadership.tick(100);
-    leadership.tick(200);
+    leadership.tick(100, 0);
+    leadership.tick(200, 0);
     return count;
   }
 

@@ -190,6 +190,8 @@ export interface ReconcilerOptions {
 export class MembershipReconciler {
   readonly #options: ReconcilerOptions;
   readonly #reconciled = Promise.withResolvers<void>();
+  /** Until `reconciled` resolves, `tick` must be called in every heartbeat interval. */
+  isPending = true;
   #ticks = 0;
   #isBusy = false;
 
@@ -217,6 +219,7 @@ export class MembershipReconciler {
 
     const hasMoved = !sameUrls(local.peerUrls, peerUrls);
     if (!hasMoved && !local.isLearner) {
+      this.isPending = false;
       this.#reconciled.resolve();
       return;
     }

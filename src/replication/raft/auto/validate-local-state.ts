@@ -498,7 +498,7 @@ export interface MonitorOptions {
   readonly server: { readonly cluster: Cluster; readonly hasLeader: boolean };
   readonly flags: AutoFlags;
   readonly client: Pick<AutoClient, "status">;
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, "after">;
   readonly logger: Logger;
   /** Called once, with a LostDataError, if the peers were restored without this member. */
   readonly onFatal: (error: Error) => void;
