@@ -1,5 +1,5 @@
 /** Settings and helpers shared by all workloads. */
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ServerProcess } from "../test/framework/server-process.ts";
 import type { Results, SubjectName } from "./results.ts";
@@ -93,6 +93,13 @@ export async function withServer<T>(
     await server.kill();
     rmSync(dataDir, { recursive: true, force: true });
   }
+}
+
+/** Has a finer resolution than `ServerProcess.cpuSeconds`, but omits threads that have exited. */
+export function threadCpuMs({ pid }: ServerProcess): number {
+  const nanosOf = (thread: string) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6;
 }
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

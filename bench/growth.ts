@@ -24,11 +24,11 @@ interface Operation {
 const batchKeys = 100;
 const lease = 1n;
 const all = { key: bytesOf("/growth/"), rangeEnd: prefixEnd(bytesOf("/growth/")) };
-const keyOf = (index: number, bytes = 30) =>
+export const keyOf = (index: number, bytes = 30) =>
   bytesOf(`/growth/${String(index).padStart(9, "0")}`.padEnd(bytes, "k"));
 
 /** Puts `count` keys in a scattered order, one revision per batch. */
-async function fill(
+export async function fill(
   client: TestClient,
   count: number,
   { keyBytes = 30, valueBytes = 256, leaseId = 0n } = {},

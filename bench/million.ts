@@ -1,5 +1,5 @@
 /**
- * Workloads on a store with a million keys: memory, startup time, idle CPU, and put latency during a read of
+ * Workloads on a store with a million keys: memory, startup time, and put latency during a read of
  * all keys. The store is loaded only once per subject, because loading takes about a minute.
  */
 import { existsSync, readdirSync, statSync } from "node:fs";
@@ -10,7 +10,6 @@ import { buildGoBinary } from "../test/framework/tools.ts";
 import { type Context, mebibytes, type Subject, sleep, withServer } from "./context.ts";
 import { reads } from "./reads.ts";
 import type { Metric } from "./results.ts";
-import { cpuPercent } from "./startup.ts";
 
 interface FillResult {
   readonly putsPerSecond: number;
@@ -64,8 +63,6 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
     mebibytes(server.residentBytes()),
   );
   add({ title: `data directory with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataDir)));
-  const idle = await cpuPercent(server, 3_000);
-  add({ title: `idle with ${suffix(context)}, CPU`, unit: "% of a core", digits: 2 }, idle);
 }
 
 async function latency(

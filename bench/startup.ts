@@ -1,12 +1,12 @@
-/** Measures the startup time, the first requests and the idle resource use of an empty server. */
-import { readdirSync, readFileSync, rmSync } from "node:fs";
+/** Measures the startup time and the first requests of an empty server. */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { KV } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { GrpcClient } from "../test/framework/grpc-client.ts";
 import { eventually } from "../test/framework/report.ts";
 import { ServerProcess } from "../test/framework/server-process.ts";
 import { bytesOf, TestClient } from "../test/framework/test-client.ts";
-import { type Context, mebibytes, orderForRound, type Subject, sleep, withServer } from "./context.ts";
+import { type Context, orderForRound, type Subject, threadCpuMs } from "./context.ts";
 
 const startEmpty = { title: "startup until healthy, empty", unit: "ms", goal: { max: 150 } };
 const stopIdle = { title: "SIGTERM to exit, idle", unit: "ms", goal: { max: 1000 } };
@@ -56,41 +56,4 @@ async function firstRequests({ results }: Context, subject: Subject, dir: string
   client.close();
   await server.kill();
   rmSync(dir, { recursive: true, force: true });
-}
-
-/** Has a finer resolution than `cpuSeconds`, but omits threads that have exited. */
-function threadCpuMs({ pid }: ServerProcess): number {
-  const nanosOf = (thread: string) =>
-    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6;
-}
-
-const idleCpu = { title: "idle, CPU", unit: "% of a core", digits: 2, goal: { max: 1 } };
-const idleMemory = { title: "idle, RSS", unit: "MiB", digits: 1, goal: { max: 70 } };
-
-/**
- * Excludes work that follows startup, such as releasing memory and faulting back in the pages that are still
- * needed.
- */
-const quiesceMs = 20_000;
-
-export async function idle(context: Context): Promise<void> {
-  const ms = Math.max(3_000, 10_000 * context.scale);
-  for (let round = 0; round < Math.min(2, context.rounds); round++) {
-    for (const subject of orderForRound(context, round)) {
-      await withServer(context, subject, async (server) => {
-        await sleep(quiesceMs);
-        context.results.add(idleCpu, subject.name, await cpuPercent(server, ms));
-        context.results.add(idleMemory, subject.name, mebibytes(server.residentBytes()));
-      });
-    }
-  }
-}
-
-/** Returns the server's CPU usage over the next `ms` milliseconds, as a percentage of one core. */
-export async function cpuPercent(server: ServerProcess, ms: number): Promise<number> {
-  const before = server.cpuSeconds();
-  const started = performance.now();
-  await sleep(ms);
-  return (100_000 * (server.cpuSeconds() - before)) / (performance.now() - started);
 }

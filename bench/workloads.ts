@@ -8,13 +8,14 @@ import { failover } from "./cluster/failover.ts";
 import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
 import { growth } from "./growth.ts";
+import { idle } from "./idle.ts";
 import { compareWithKine } from "./kine.ts";
 import { kubernetes } from "./kubernetes.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
 import { sharedLog } from "./shared-log.ts";
 import { slowDisk } from "./slow-disk.ts";
-import { idle, startup } from "./startup.ts";
+import { startup } from "./startup.ts";
 import { steady } from "./steady.ts";
 import { watches } from "./watches.ts";
 
@@ -35,6 +36,7 @@ export const publishedNames = [
   "growth",
   "slow-disk",
   "startup",
+  "idle",
   "memory",
   "start",
   "failover",
