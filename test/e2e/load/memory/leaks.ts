@@ -13,9 +13,10 @@ import { eventually, type Report } from "../../../framework/report.ts";
 import { connections, failures, type Operation, requests, Target } from "./churn.ts";
 import { repeat } from "./workloads.ts";
 
-const callers = 60;
-/** This fraction of the repetitions precedes the first snapshot, to load the code. */
-const warmUpFraction = 1 / 30;
+/** On a busy host, more concurrent handshakes than this would time out. */
+const callers = 24;
+/** These repetitions precede the first snapshot. They load the code, and fill the tail of the Raft log with entries of their size. */
+const warmUps = 3000;
 /** A leak takes at least one object or one slot of 8 bytes per repetition, on the third of them that a member receives. */
 const objectsPerRepetitionMax = 1 / 10;
 const bytesPerRepetitionMax = 2;
@@ -111,7 +112,7 @@ export async function checkLeaks(
   const operations = Object.entries<Operation>({ ...requests, ...connections, ...failures });
   for (const [name, operation] of operations.filter(([name]) => filter.test(name))) {
     const check = async () => {
-      await run(operation, repetitions * warmUpFraction);
+      await run(operation, warmUps);
       const before = await measure("before");
       await run(operation, repetitions);
 
