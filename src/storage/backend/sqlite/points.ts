@@ -45,8 +45,14 @@ export class PointReader {
     this.#tombstone = new KeyTable(db, file, "tombstone");
   }
 
-  latestMetadata(key: BinaryKey): KeyMetadata | undefined {
-    const bytes = this.#storedKeyOf(key);
+  /** Returns the `start` that a lookup of `key` takes, or undefined if the filter shows it to be absent. Needs no transaction. */
+  startOf(key: BinaryKey): Uint8Array | undefined {
+    const start = fromBinaryKey(key.length > plainKeyBytesMax ? key.slice(0, plainKeyBytesMax) : key);
+    return this.#keys.isMissing(start) ? undefined : start;
+  }
+
+  latestMetadata(key: BinaryKey, start: Uint8Array): KeyMetadata | undefined {
+    const bytes = this.#storedKeyOf(key, start);
     if (bytes === undefined) return undefined;
     const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
     if (!row) return undefined;
@@ -60,8 +66,8 @@ export class PointReader {
     return metadataFrom(row, key);
   }
 
-  versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {
-    const bytes = this.#storedKeyOf(key);
+  versionAt(key: BinaryKey, start: Uint8Array, at: number, link?: number): Version | undefined {
+    const bytes = this.#storedKeyOf(key, start);
     if (bytes === undefined) return undefined;
     const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
     if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
@@ -74,12 +80,9 @@ export class PointReader {
     return row && versionFrom(row, key, this.#values.valueOf(row));
   }
 
-  /** Returns undefined if the key is absent according to the filter or to its stems. */
-  #storedKeyOf(key: BinaryKey): Uint8Array | undefined {
-    const isLong = key.length > plainKeyBytesMax;
-    const start = fromBinaryKey(isLong ? key.slice(0, plainKeyBytesMax) : key);
-    if (this.#keys.isMissing(start)) return undefined;
-    if (!isLong) return start;
+  /** Returns undefined if a long key is absent according to the filter or to its stems. */
+  #storedKeyOf(key: BinaryKey, start: Uint8Array): Uint8Array | undefined {
+    if (key.length <= plainKeyBytesMax) return start;
 
     const stored = this.#codec.encodeIfKnown(key);
     if (stored !== undefined) return this.#keys.isMissing(stored) ? undefined : stored;

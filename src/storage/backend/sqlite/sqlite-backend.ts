@@ -290,11 +290,19 @@ export class SqliteBackend implements Backend {
   }
 
   versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined {
-    return this.#read(() => this.#points.versionAt(key, atRevision, link));
+    const start = this.#startOf(key);
+    return start && this.#read(() => this.#points.versionAt(key, start, atRevision, link));
   }
 
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
-    return this.#read(() => this.#points.latestMetadata(key));
+    const start = this.#startOf(key);
+    return start && this.#read(() => this.#points.latestMetadata(key, start));
+  }
+
+  /** Most lookups of a bulk load end at the filter, which is cheaper than to start and time a read. */
+  #startOf(key: BinaryKey): Uint8Array | undefined {
+    if (this.#closed) throw new BackendClosedError();
+    return this.#points.startOf(key);
   }
 
   scan(span: KeySpan, options: ScanOptions): Version[] {
