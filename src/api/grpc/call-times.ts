@@ -42,7 +42,7 @@ export function callTimes(options: CallTimesOptions): CallTimes {
     // At debug level, etcd logs every call.
     slowMs: logsAllCalls ? -1 : warnAfterMs,
     onSlow(call) {
-      if (labels.get(call.path)?.["grpc_type"] !== "unary") return;
+      if (labels.get(call.path)?.["grpc_type"] !== "unary" || !logger.enabled("warn")) return;
       const fields = requestStats(call, wallMs() - call.tookMs);
       if (logsAllCalls) logger.debug("request stats", fields);
       else logger.warn("request stats", fields);

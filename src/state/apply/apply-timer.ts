@@ -70,6 +70,9 @@ export class ApplyTimer {
   #warn({ proposed, error }: Applied, tookMs: number): void {
     const { metrics, logger, warnAfterMs } = this.#options;
     metrics.slowApplies.inc();
+    // An overloaded member must not describe every request for a log that discards it.
+    if (!logger.enabled("warn")) return;
+
     logger.warn("apply request took too long", {
       took: formatGoDuration(tookMs),
       "expected-duration": formatGoDuration(warnAfterMs),
