@@ -188,3 +188,25 @@ describe("RaftLog", () => {
     );
   });
 });
+
+describe("the term of an installed snapshot", () => {
+  it("stays known when the entries after it are evicted, because the durable log has no entry for it", () => {
+    const log = logOf([1]);
+    const snapshotAt = (index: number) => ({
+      index: index as RaftIndex,
+      term: 2 as Term,
+      confState: emptyConfState,
+    });
+    log.restore({ metadata: snapshotAt(10), data: new Uint8Array() });
+    log.snapshotInstalled(10);
+    log.appendFromLeader(10, [entry(11, 3), entry(12, 3)]);
+    log.takeUnwritten();
+    log.stableTo(12);
+    log.commitTo(12);
+    log.takeCommitted();
+    log.appliedTo(12);
+    log.snapshotMeta = snapshotAt(12);
+    log.compact(12);
+    assert.deepEqual([log.term(10), log.term(11), log.term(12)], [2, undefined, 3]);
+  });
+});
