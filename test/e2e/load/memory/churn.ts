@@ -65,6 +65,7 @@ export class Target {
       ...headers,
     ];
     socket.write(`${head.join("\r\n")}\r\n\r\n${body}`);
+    socket.once("end", () => socket.destroy(new Error(`${request}: the server closed the connection`)));
     const [response] = await once(socket, "data").finally(() => socket.destroy());
     assert.ok(String(response).startsWith(`HTTP/1.1 ${status} `), String(response));
   }
