@@ -89,7 +89,7 @@ async function measureAll(context: Context, scenarios: readonly Scenario[]) {
     const cost = withDeployment(own, subject, scenario.shape, (deployment) =>
       measure(own, deployment, scenario, awaitOthers),
     );
-    // A deployment that fails to start must not block the others.
+    // A deployment that fails to start must not block the remaining ones.
     return cost.finally(ready.resolve);
   });
   await Promise.allSettled(costs);
