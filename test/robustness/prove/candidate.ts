@@ -5,7 +5,7 @@ import { extract } from "tar";
 import { sha256 } from "../../../scripts/release/sums.ts";
 import { mustExec } from "../../framework/exec.ts";
 
-export interface Binary {
+interface Binary {
   /** The name of the file that contains it. */
   readonly archive: string;
   /** Of the executable, not of the archive. */
