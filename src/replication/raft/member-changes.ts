@@ -35,7 +35,7 @@ const waitingMax = 1000;
 
 export interface MemberChangesOptions {
   readonly cluster: Cluster;
-  readonly node: Pick<RawNode, "role" | "term" | "commitIndex" | "status" | "proposeConfChange">;
+  readonly node: Pick<RawNode, "role" | "term" | "commitIndex" | "status">;
   readonly peers: RaftPeers;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -46,7 +46,7 @@ export interface MemberChangesOptions {
   readonly departure: Departure;
   readonly witness: Pick<Witness, "checkRemoval">;
   readonly listener: Pick<LogListener, "learnerMatches">;
-  readonly loop: Pick<RaftLoop, "process">;
+  readonly loop: Pick<RaftLoop, "withNode" | "process">;
 }
 
 interface WaitingChange {
@@ -255,8 +255,14 @@ export class MemberChanges implements Reconfiguration {
   }
 
   #proposeWaiting(): void {
-    const { node, machine, loop } = this.#options;
-    const { proposals } = machine;
+    const { loop } = this.#options;
+    // The deferred ticks of an idle member must run first, or they would count against a new voter.
+    loop.withNode((node) => this.#proposeTo(node));
+    loop.process();
+  }
+
+  #proposeTo(node: Pick<RawNode, "proposeConfChange" | "term">): void {
+    const { proposals } = this.#options.machine;
     while (this.#waiting.length > 0) {
       const { change, proposal } = this.#waiting[0]!;
       if (proposals.isPending(proposal)) {
@@ -272,6 +278,5 @@ export class MemberChanges implements Reconfiguration {
       }
       this.#waiting.shift();
     }
-    loop.process();
   }
 }

@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { noMember, type Revision } from "../../../src/lib/ids.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
+import { urlOf } from "../world/sim-cluster.ts";
 import { electionTicks, type SimMember, tickMs } from "../world/sim-member.ts";
 import { startedCluster } from "./cluster-client.ts";
 
@@ -72,6 +73,16 @@ describe("an idle cluster", () => {
       // The last heartbeat is up to two ticks old, and arrived up to one tick before the first that counts.
       const minMs = electionTimeoutMs - 3 * tickMs;
       assertBetween(waitedMs, (1 - drift) * minMs, (1 + drift) * 1.5 * electionTimeoutMs);
+    });
+  }
+
+  for (const seed of [1, 2, 3, 4]) {
+    it(`gives the second voter an election timeout to start (seed ${seed})`, async () => {
+      const { cluster, client, leader } = await idleCluster(1, seed);
+      await client.call(leader, "memberAdd", { peerURLs: [urlOf("new")] });
+
+      const ledMs = await durationOf(cluster, "the loss of the quorum", () => cluster.leader === undefined);
+      assertBetween(ledMs, (1 - drift) * electionTimeoutMs - tickMs, (1 + drift) * 2 * electionTimeoutMs);
     });
   }
 
