@@ -23,7 +23,7 @@ describe("repeated warnings", () => {
     const { lines, logger } = capture({ clock, ...options });
     const warnSlow = (count: number) => {
       for (let at = 1; at <= count; at++)
-        logger.warn("too slow", { took: `${at}s`, "expected-duration": "1ms" });
+        logger.warn("too slow", { took: `${1000 + at}ms`, "expected-duration": "1ms" });
     };
     return { clock, logger, warnSlow, records: () => lines.map((line) => JSON.parse(line)) };
   }
@@ -38,11 +38,29 @@ describe("repeated warnings", () => {
 
     await clock.advance(60_000);
     const [{ msg, took, repeated }, ...rest] = records().slice(5);
-    assert.deepEqual([msg, took, repeated, rest, clock.pendingTimers], ["too slow", "1000s", 1000, [], 0]);
+    assert.deepEqual([msg, took, repeated, rest, clock.pendingTimers], ["too slow", "2000ms", 1000, [], 0]);
 
     warnSlow(1);
     assert.equal(records().length, 7);
   });
+
+  for (const [name, others] of [
+    ["took", { "expected-duration": "100ms" }],
+    ["exceeded-duration", { "expected-duration": "100ms" }],
+    ["time spent", {}],
+  ] as const) {
+    it(`do not hide work that was much slower (field "${name}")`, () => {
+      const { logger, records } = start();
+      const usual = Array.from({ length: 5 }, () => "110ms");
+      for (const duration of [...usual, "150ms", "30s", "31s", "120ms", "1m5s"])
+        logger.warn("too slow", { ...others, [name]: duration });
+      logger.flushSummaries();
+
+      const durations = records().map((record) => record[name]);
+      assert.deepEqual(durations, [...usual, "30s", "1m5s", "120ms"]);
+      assert.equal(records().at(-1).repeated, 3);
+    });
+  }
 
   it("are all written if they name different clients, peers or errors", () => {
     const { logger, records } = start();

@@ -3,6 +3,7 @@
  * last warning that was held back, with its message unchanged for the alerts that match it.
  */
 import type { Clock, Timer } from "./clock.ts";
+import { parseGoDuration } from "./go-duration.ts";
 import type { LogRecord } from "./log-encoding.ts";
 
 const periodMs = 60_000;
@@ -10,12 +11,22 @@ const periodMs = 60_000;
 const writtenMax = 5;
 /** Further different warnings in one period are all written. */
 const kindsMax = 256;
-/** A warning with one of these fields reports slow work. Its details differ every time, so its message alone identifies it. */
-const timingFields = ["expected-duration", "time spent"];
+/** Slow work is no repetition if it took this many times as long as any that was written. It may be the cause of the rest. */
+const outlierFactor = 2;
 
 interface Repetitions {
-  count: number;
-  last: LogRecord;
+  writtenCount: number;
+  omittedCount: number;
+  lastOmitted: LogRecord | undefined;
+  /** The longest duration in the warnings that were written. */
+  longestMs: number;
+}
+
+/** Returns the duration in a warning about slow work, and undefined for any other warning. */
+function durationMsOf({ fields }: LogRecord): number | undefined {
+  const hasLimit = "expected-duration" in fields;
+  const text = hasLimit ? (fields["took"] ?? fields["exceeded-duration"]) : fields["time spent"];
+  return typeof text === "string" ? parseGoDuration(text) : undefined;
 }
 
 export class RepeatedWarnings {
@@ -46,20 +57,29 @@ export class RepeatedWarnings {
       this.#periodEndMs = nowMs + periodMs;
     }
 
-    const isTiming = timingFields.some((name) => name in record.fields);
-    const kind = isTiming ? record.message : this.#format(record);
-    const known = this.#kinds.get(kind);
-    if (known === undefined) {
-      if (this.#kinds.size < kindsMax) this.#kinds.set(kind, { count: 1, last: record });
+    // The details of slow work differ every time, so the message alone identifies such a warning.
+    const durationMs = durationMsOf(record);
+    const known = this.#repetitionsOf(durationMs === undefined ? this.#format(record) : record.message);
+    if (known === undefined) return true;
+
+    const isOutlier = durationMs !== undefined && durationMs > outlierFactor * known.longestMs;
+    if (known.writtenCount < writtenMax || isOutlier) {
+      known.writtenCount++;
+      known.longestMs = Math.max(known.longestMs, durationMs ?? 0);
       return true;
     }
 
-    known.count++;
-    known.last = record;
-    if (known.count <= writtenMax) return true;
-
+    known.omittedCount++;
+    known.lastOmitted = record;
     this.#timer ??= this.#clock.after(this.#periodEndMs - nowMs, () => this.flush());
     return false;
+  }
+
+  /** Returns undefined for a new kind if there are too many. */
+  #repetitionsOf(kind: string): Repetitions | undefined {
+    if (!this.#kinds.has(kind) && this.#kinds.size < kindsMax)
+      this.#kinds.set(kind, { writtenCount: 0, omittedCount: 0, lastOmitted: undefined, longestMs: 0 });
+    return this.#kinds.get(kind);
   }
 
   /** Writes the pending summaries. Their field `repeated` is the number of warnings that each stands for. */
@@ -68,9 +88,10 @@ export class RepeatedWarnings {
     this.#timer = undefined;
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();
-    for (const { count, last } of kinds) {
-      if (count > writtenMax)
-        this.#write({ ...last, fields: { ...last.fields, repeated: count - writtenMax } });
+    for (const { omittedCount, lastOmitted } of kinds) {
+      if (lastOmitted === undefined) continue;
+
+      this.#write({ ...lastOmitted, fields: { ...lastOmitted.fields, repeated: omittedCount } });
     }
   }
 }
