@@ -6,6 +6,9 @@
  * 2. Above a *ceiling*, which is a multiple of the limit, producers of large messages wait whatever their share.
  * 3. One read at a time has the *turn*, and ignores both rules. Otherwise a range that exceeds the limit would never complete.
  * 4. Memory is taken back from clients that read slowly: see `#reclaim`.
+ *
+ * *Pending* bytes are queued for sending. *Held* bytes also include what reads have collected for responses that are not queued yet.
+ * A client is *slow* while it does not read half of its pending bytes, and *stalled* while it does not read a sixteenth.
  */
 import type { Clock } from "../../lib/clock.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
@@ -32,7 +35,10 @@ export interface SendLimits {
   readonly largeReadBytes: number;
   /** A read loses the turn once its client has been slow for this long. */
   readonly turnTimeoutMs: number;
-  /** The responses of a client above its share are aborted once it has been stalled for this long. */
+  /**
+   * The responses of a client above its share are aborted once it has been stalled for this long, or only slow if they fill half of the
+   * limit. Until then they count toward the ceilings, so other clients' large reads may have to take turns for as long.
+   */
   readonly stallTimeoutMs: number;
 }
 
