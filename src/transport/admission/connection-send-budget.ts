@@ -19,6 +19,12 @@ export type Producer = "call" | "read" | "message" | "replay" | "batch";
 /** The fraction of the connection limit above which each producer waits. */
 const levels: Record<Producer, number> = { read: 1 / 2, call: 3 / 4, message: 1, replay: 1, batch: 1 };
 
+/**
+ * New calls ignore a connection's unread streams up to this multiple of the server limit. Each new stream may queue its first batch
+ * without waiting, so without a bound one connection could fill the memory.
+ */
+const ignoredUnreadFactorMax = 1.5;
+
 /** A response that is queued for sending. */
 export interface PendingResponse {
   /** Bytes still to be sent; 0 once the response has been sent or dropped. */
@@ -152,12 +158,15 @@ export class ConnectionSendBudget {
 
   /** The bytes that count against the connection's share of the server limit, when `producer` asks. */
   #shareBytes(producer: Producer, read: ReadReservation | undefined): number {
+    const { largeReadBytes, serverBytes } = this.#server.limits;
+
     // Otherwise each connection could complete one read of any size.
-    const isLargeRead = read !== undefined && read.bytes > this.#server.limits.largeReadBytes;
+    const isLargeRead = read !== undefined && read.bytes > largeReadBytes;
     if (isLargeRead) return this.heldBytes;
 
     // A client that has stopped reading its watches may still put and get.
-    return producer === "call" ? this.#countedBytes : this.#countedBytes + this.unreadBytes;
+    const ignoresUnread = producer === "call" && this.unreadBytes <= serverBytes * ignoredUnreadFactorMax;
+    return ignoresUnread ? this.#countedBytes : this.#countedBytes + this.unreadBytes;
   }
 
   get #countedBytes(): number {

@@ -56,6 +56,26 @@ describe("unread streams", () => {
     await full.stop();
   });
 
+  it("cannot grow without limit by opening one range stream after another", async (t) => {
+    const serverBytes = 200_000;
+    const small = await BoundedServer.start({ ...limits, serverBytes, stallTimeoutMs: 600_000 });
+    t.after(() => small.stop());
+    await small.fill("l", 4, 10_000);
+    const client = await small.stalledClient();
+
+    const ids = Array.from({ length: 50 }, (_, at) => 2 * at + 1);
+    for (const id of ids) {
+      const usedBytes = small.usedBytes;
+      client.unary(id, ...streams["range streams"]);
+      const hasSettled = () => small.usedBytes > usedBytes || small.ports.sendBudget.waitingCalls > 0;
+      await waitFor("the stream to send or wait", hasSettled);
+    }
+    assert.ok(small.usedBytes < 2 * serverBytes, `the server holds ${small.usedBytes} bytes`);
+
+    small.read(client);
+    for (const id of ids) assert.equal((await client.response(id)).trailers["grpc-status"], "0");
+  });
+
   for (const [name, [path, message]] of Object.entries(streams)) {
     it(`do not block puts, large ranges or other watches: ${name}`, async () => {
       const client = await server.stalledClient();
