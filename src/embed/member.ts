@@ -55,6 +55,7 @@ import type { SharedStart } from "./shared-host.ts";
 import type { SharedServer } from "./shared-server.ts";
 import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
+import { withStartStatus } from "./start-status.ts";
 import { whileStarting } from "./startup-probes.ts";
 import { isSecure, openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
@@ -271,7 +272,6 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer(() => witnessOf(server)?.prepareToStop());
 
   const start = async () => {
-    logger.status?.waiting(startup.shared ? "waiting for the shared log" : "waiting for a quorum");
     await server.start();
     await server.log.joined;
     if (config.enableAuthorization) {
@@ -283,7 +283,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     // A failure only leaves free pages in the database.
     server.machine.shrinkAfterJoining().catch(() => {});
   };
-  const started = start();
+  const text = startup.shared ? "waiting for the shared log" : "waiting for a quorum";
+  const started = withStartStatus({ availability: server.availability, status: logger.status, text }, start);
   announceServing(config, formatId(server.cluster.localId), logger);
   return {
     server,

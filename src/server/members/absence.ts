@@ -39,7 +39,7 @@ export interface AbsenceNotice {
 export const isAbsenceReason = (text: string): text is AbsenceReason => Object.hasOwn(absenceReasons, text);
 
 /** Returns the problem of a member that has closed its client ports, as the member itself lists it. */
-export function absenceFault(reason: AbsenceReason): Fault {
+export function absenceFault(reason: AbsenceReason): Fault & { readonly text: string } {
   const { text, remedy } = absenceReasons[reason];
   return { kind: "absent", text: `has closed its client ports, because ${text}`, remedy };
 }
