@@ -115,6 +115,27 @@ it("holds small reads to the limit when they run later than they were admitted",
   assert.ok(budget.pendingBytes <= connectionBytes + responseBytes, `${budget.pendingBytes} bytes`);
 });
 
+it("does not let every connection add a read of 50 kB to a server that is above its limit", () => {
+  const budgets = new ServerSendBudget(new FakeClock(), { serverBytes: 1_000_000 });
+  budgets.open(noConnection).changePending(2_000_000);
+  const { server, runAll } = busyServer();
+
+  for (let count = 0; count < 100; count++) {
+    const budget = budgets.open(noConnection);
+    runUnaryRead(server, {
+      call: callOn(budget),
+      requestBytes: 1,
+      *steps(reservation) {
+        yield void reservation.add(50_000);
+      },
+      done: (_value, { bytes }) => budget.changePending(bytes),
+      failed: assert.fail,
+    });
+  }
+  runAll();
+  assert.equal(budgets.pendingBytes, 2_000_000);
+});
+
 it("does not start a streaming read if the budget ran out after its call was admitted", () => {
   const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100 }).open(noConnection);
   budget.changePending(200);

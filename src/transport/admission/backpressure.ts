@@ -7,7 +7,7 @@ import { errors } from "../../codec/errors/table.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { type Account, isReleasing, overheadBytes } from "./account.ts";
-import { ReadReservation, smallReadBytes } from "./read-reservation.ts";
+import { ReadReservation } from "./read-reservation.ts";
 import { MessageCharge, throttledBytesMax } from "./request-budget.ts";
 
 /** A call as its transport sees it. */
@@ -217,7 +217,7 @@ export interface UnaryRead<T> extends Omit<Read<T>, "reservation" | "steps" | "d
 
 /**
  * Runs a read within the send budget, letting small reads overtake large ones that are waiting. To find out
- * whether a read is small, it is run until it exceeds `smallReadBytes`; then the partial result is discarded and the
+ * whether a read is small, it is run until it exceeds `overtakingBytesMax`; then the partial result is discarded and the
  * read restarts.
  */
 export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
@@ -244,7 +244,7 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
 
   const reservation = new ReadReservation(call, requestBytes);
   server.runSteps(
-    trySmallRead(read.steps(reservation), reservation, requestBytes + smallReadBytes),
+    trySmallRead(read.steps(reservation), reservation, requestBytes + sendBudget.overtakingBytesMax),
     (small) => {
       // Other responses may have used up the budget while this read was queued.
       if (small === undefined || sendBudget.callMustWait) return run();

@@ -5,7 +5,7 @@
  * size, so the connection's largest one is *uncounted*: it does not count against the connection's limit. Nor do the streams that the
  * client has left unread, each of which waits alone. send-budget.ts has the limit that all connections share.
  */
-import { ReadReservation } from "./read-reservation.ts";
+import { ReadReservation, smallReadBytes } from "./read-reservation.ts";
 
 /** A queued response is left uncounted only if it exceeds this size. */
 export const largeResponseBytes = 1024 * 1024;
@@ -116,6 +116,11 @@ export class ConnectionSendBudget {
 
   get isServerOverLimit(): boolean {
     return this.#server.isOverLimit;
+  }
+
+  /** A read up to this size overtakes those that wait. Above the server limit it is less, because every connection may hold one. */
+  get overtakingBytesMax(): number {
+    return this.isServerOverLimit ? smallReadBytes / 4 : smallReadBytes;
   }
 
   /** Whether so little of both limits is in use that a stream may queue more than its high-water mark. */

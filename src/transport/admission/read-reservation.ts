@@ -1,6 +1,6 @@
 import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
 
-/** A read up to this size is small. It overtakes the reads that wait, and is not charged if it ends in its first time slice. */
+/** A read up to this size is small. It is not charged if it ends in its first time slice. */
 export const smallReadBytes = 64 * 1024;
 
 /** The part of a `ConnectionSendBudget` that a reservation uses. */

@@ -25,7 +25,7 @@ import {
 } from "../../../state/mvcc/read/range.ts";
 import type { ReadPins } from "../../../state/mvcc/read/read-pins.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
-import { type ReadReservation, smallReadBytes } from "../../../transport/admission/read-reservation.ts";
+import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
@@ -124,7 +124,7 @@ class RangeCall {
     const kv = this.#server.store.get(this.#request.key);
     const { sendBudget } = this.#call.peer;
     if (kv && kv.value.length > alwaysSentBytes && sendBudget?.readMustWait === true) {
-      if (kv.value.length > smallReadBytes || sendBudget.callMustWait) return false;
+      if (kv.value.length > sendBudget.overtakingBytesMax || sendBudget.callMustWait) return false;
     }
     const { readTimes } = this.#server;
     if (kv && kv.value.length > largeValueBytes && kv.key.length <= rereadKeyBytesMax) {
