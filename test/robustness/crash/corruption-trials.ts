@@ -1,5 +1,5 @@
 /** Corrupts copies of a data directory, starts the server on each and checks its behaviour. */
-import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import type { Random } from "../../framework/random.ts";
@@ -260,7 +260,7 @@ async function prepareKilled(options: Options, name: string, kill: KillStrategy)
   const segment = lastSegment(dir);
   const quietBytes = endOfData(segment);
   const journal = await trial.load(0, (server) => kill(server, segment, options.random));
-  if (lastSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
+  if (lastSegment(dir) !== segment) return prepareKilled(options, name, kill);
   // Keep a copy from before the verifying restart, because recovery modifies the directory.
   const pristine = `${dir}-pristine`;
   cpSync(running.dataDir, join(pristine, "data"), { recursive: true });
@@ -269,7 +269,7 @@ async function prepareKilled(options: Options, name: string, kill: KillStrategy)
   await trial.server?.kill();
   rmSync(dir, { recursive: true, force: true });
   if (kill === killAtFirstWrite && endOfData(lastSegment(pristine)) === quietBytes) {
-    return prepareKilled(options, `${name}+`, kill); // killed before any write, so there is no tail to tear
+    return prepareKilled(options, name, kill); // killed before any write, so there is no tail to tear
   }
   return { name, dir: pristine, model: trial.model, quietRevision, quietBytes };
 }
@@ -289,7 +289,8 @@ async function prepareStopped(options: Options): Promise<Prepared> {
 
 /** Starts a server in its own directory, runs load, restarts it and verifies its data. */
 async function loaded(options: Options, name: string): Promise<{ trial: Trial; dir: string }> {
-  const dir = join(options.dir, name);
+  // An attempt that had to be repeated leaves its directories behind, so no name is used twice.
+  const dir = mkdtempSync(join(options.dir, `${name}-`));
   const trial = new Trial({ ...options, dir, kills: 0 });
   await trial.start(false);
   const first = await trial.load(1_500, (server) => server.kill());
@@ -306,11 +307,12 @@ const filesWithData = (dir: string): string[] =>
 
 const filesOfStore = (dir: string): string[] => filesWithData(dir).filter((file) => !file.endsWith(".wal"));
 
+/** Omits empty files, and WAL segments that a running server has just removed. */
 function filesIn(dir: string): string[] {
   return readdirSync(dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
-    .filter((file) => statSync(file).size > 0);
+    .filter((file) => (statSync(file, { throwIfNoEntry: false })?.size ?? 0) > 0);
 }
 
 export function lastSegment(dir: string): string {
