@@ -24,6 +24,7 @@ const faults = ["none", "kill a follower", "kill all", "install a snapshot", "sa
 type Fault = (typeof faults)[number];
 
 const snapshotCount = 40;
+const electionTimeoutMs = 3000;
 const settings = {
   // With this limit, a revision of a few MiB is streamed from the history.
   "memory-limit": "96MiB",
@@ -31,7 +32,7 @@ const settings = {
   "snapshot-catchup-entries": snapshotCount / 4,
   "backup-delay": "1s",
   // A leader change would leave the outcome of a write unknown.
-  "election-timeout": 3000,
+  "election-timeout": electionTimeoutMs,
 };
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
@@ -170,6 +171,9 @@ class ThresholdRun {
   /** Kills a follower, and writes until the leader no longer has the entries that it needs. */
   async #leaveBehind(follower: ClusterMember): Promise<void> {
     await follower.kill();
+
+    // The leader retains a follower's entries until it has missed two quorum checks, which nothing reports.
+    await delay(2.5 * electionTimeoutMs);
     for (let index = 0; index < 4 * snapshotCount; index++) {
       await this.#compare(KV.method.put, { key: bytes("filler"), value: bytes(`${index}`) });
     }
