@@ -20,7 +20,7 @@ import { MergedScan, rowOverheadBytes } from "./merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
 /** Receives the size in bytes of rows as they are read and retained. A negative size releases rows. */
-export type Meter = (bytes: number) => void;
+type Meter = (bytes: number) => void;
 
 export interface BatchOptions {
   /** A batch ends with the row that reaches one of these limits. */
