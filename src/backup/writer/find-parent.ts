@@ -26,7 +26,7 @@ type TimelineStart =
       readonly kind: "extend chain";
       readonly chain: LatestChain;
       /** The chain has files that are not encrypted with the current key, so a snapshot is due at once. */
-      readonly hasOtherKey: boolean;
+      readonly hasOtherEncryptionKey: boolean;
     }
   /** The backup may have a gap before the snapshot. */
   | { readonly kind: "new snapshot"; readonly reason: string };
@@ -172,8 +172,8 @@ async function startAfter(
   }
 
   const keyIdOf = ({ timeline }: { timeline: string }) => heads.get(timeline)?.info?.keyId;
-  const hasOtherKey = [snapshot, ...sources].some((file) => keyIdOf(file) !== keyIds[0]);
-  return { kind: "extend chain", chain: { snapshot, sources, to: chain.to }, hasOtherKey };
+  const hasOtherEncryptionKey = [snapshot, ...sources].some((file) => keyIdOf(file) !== keyIds[0]);
+  return { kind: "extend chain", chain: { snapshot, sources, to: chain.to }, hasOtherEncryptionKey };
 }
 
 /** Whether the log holds `entries`. Undefined if there are none, or if the log does not reach back to them. */

@@ -1,69 +1,65 @@
 /**
- * Writes the backup for one term of leadership: entries as they are applied, and periodic snapshots in the background.
+ * Decides what a leader uploads to the backup, and when: log entries as they are applied, and periodic snapshots in the background.
  *
- * The files go into a timeline, which is a directory of the target. The latest snapshot and the entries after it form a chain, from which
- * the latest recovery point is restored. The timeline, the chain, the entries and the snapshot each have a state, defined below.
+ * A restore needs a *chain*: a snapshot, and every entry after it. It yields a *recovery point*, which is a log index with its revision
+ * and time. The files go into a *timeline*, a directory that only this writer uses. A chain can span several timelines:
  *
- * `BackupWriter` calls `sendEntries` and `snapshotIfDue` in turn, never both at once. Only two things happen in between: a snapshot's
- * upload completes, or the monitor finds the chain broken.
+ *     earlier leader's timeline:   snapshot at 100, entries 101-140
+ *     this writer's timeline:                                        entries 141-150, entries 151-170 ◄── `#sent`
+ *
+ * One writer can fill several timelines in turn: `#timeline.close()` requests the next, and `#rotateIfDue` switches once that is safe.
+ *
+ * The owner, `BackupWriter`, runs this loop, so no two public methods run at once:
+ *
+ *     writer = await TimelineWriter.start(...)     when the member becomes the leader
+ *     repeat at least once per second:
+ *       await writer.sendEntries(waitMs)
+ *       await writer.snapshotIfDue()
+ *     writer.stop()                                when it no longer is
+ *
+ * If a call throws, the owner logs the error, counts it, backs off and continues the loop. Only if `isEnded` is set does it start a new
+ * writer. Two things can happen between or during those calls: a snapshot's upload settles, and `monitor`, which reads the chain's files
+ * back, calls `#onBroken`.
  */
 
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
-import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
-import type { BackupPosition } from "../position.ts";
+import { formatName, type RecoveryPoint } from "../names.ts";
 import type { LogSource, SnapshotFile } from "../read-files.ts";
-import type { BackupContent } from "../target.ts";
-import { encodeTimelineFile, type Generation, type TimelineInfo } from "../timeline-file.ts";
 import { type BrokenChain, ChainMonitor, type LatestChain, type MonitorContext } from "./chain-monitor.ts";
+import { CurrentTimeline, type TimelineContext } from "./current-timeline.ts";
 import type { FoundParent } from "./find-parent.ts";
 import { EntriesGatherer } from "./gather-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
 import type { AppliedPoint } from "./recovery-points-file.ts";
 import { contentBytes, snapshotContent } from "./snapshot-content.ts";
 import { SnapshotSchedule } from "./snapshot-schedule.ts";
-import { FileGoneError, upload } from "./upload.ts";
+import { FileGoneError } from "./upload.ts";
 
-/** Number of entries uploaded along with the first snapshot. They almost always include a request (../fingerprint.ts). */
+/** Number of entries uploaded along with the first snapshot. They almost always include a request. See `#fingerprintFile`. */
 const fingerprintEntries = 16;
 /** Members' clocks may differ slightly. A time label that is further in the future gives no usable age. */
 const clockSkewMsMax = 60_000;
 
-export interface WriterContext extends MonitorContext {
+export interface WriterContext extends MonitorContext, TimelineContext {
+  /** When this member applied which index. Entries files take their time labels from it. */
   readonly points: RecoveryPointIndex;
-  readonly generation: Generation;
-  /** Records locally how far this member may have uploaded, so that it recognizes its history after a restart. Never rejects. */
-  readonly savePosition: (position: BackupPosition) => Promise<void>;
-  /** Runs before each upload. Rejects if nothing may be written to the target. */
-  readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
-  readonly onStall: (error: Error) => void;
   /** Called when many entries are waiting to be read from the log. */
   readonly onBacklog: () => void;
 }
 
-type TimelineLinks = Pick<TimelineInfo, "parent" | "grandparent" | "followsGap">;
-
-/** The timeline that receives the uploads. */
-interface CurrentTimeline extends TimelineLinks {
-  readonly id: string;
-  /** Unix milliseconds. */
-  readonly beginMs: number;
-  /**
-   * - new: the target has nothing of it yet. The first upload creates its metadata.
-   * - open: it has its metadata, and accepts files.
-   * - closing: it is full, or its metadata may be corrupt. `#rotateIfDue` continues in a child timeline as soon as that is safe.
-   */
-  readonly state: "new" | "open" | "closing";
-  readonly entriesFiles: number;
-}
-
-/** Whether the uploaded entries can be restored. Every uploaded snapshot starts an intact chain. */
+/**
+ * Whether the uploaded entries can be restored. Entries are uploaded in every state.
+ *
+ *     awaiting first snapshot ──snapshot uploaded──► intact ──`#onBroken`──► broken
+ *                                                      ▲──────snapshot uploaded─┘
+ */
 type ChainState =
   | { readonly state: "awaiting first snapshot" }
   | {
       readonly state: "intact";
       readonly snapshot: SnapshotFile;
-      /** The earlier timelines that have entries after the snapshot. */
+      /** The earlier timelines that have entries after the snapshot. The rest of the chain is in `#timeline`. */
       readonly earlier: readonly LogSource[];
       /** The first index of the first entries file that the chain may need. */
       readonly startIndex: number;
@@ -71,6 +67,10 @@ type ChainState =
   /** A file is corrupt or missing. `restorable` is the last recovery point before it. */
   | { readonly state: "broken"; readonly restorable: RecoveryPoint | undefined };
 
+/**
+ *     gathering ──file due──► sending ──uploaded──► gathering
+ *         └─────► ended ◄────────┘
+ */
 type EntriesState =
   | { readonly state: "gathering" }
   /** The file is being uploaded, or must be retried. */
@@ -78,7 +78,12 @@ type EntriesState =
   /** The log cannot be read further, or an uploaded file is gone. Only a new writer can continue. */
   | { readonly state: "ended" };
 
-/** The latest snapshot that this writer has started. `index` is the last entry that it contains. */
+/**
+ * The latest snapshot that this writer has started. `index` is the last entry that it contains.
+ *
+ *     none ──due──► uploading ──► uploaded ──due──► uploading ...
+ *                       └───────► failed ──error thrown──► awaiting retry ──due──► uploading ...
+ */
 type SnapshotState =
   | { readonly state: "none"; readonly index: 0 }
   | {
@@ -92,7 +97,7 @@ type SnapshotState =
   | { readonly state: "failed"; readonly index: RaftIndex; readonly error: unknown }
   | { readonly state: "awaiting retry"; readonly index: RaftIndex };
 
-/** Where the next entries file starts. */
+/** The end of the uploaded entries, after which the next entries file starts. */
 interface Sent {
   readonly point: RecoveryPoint;
   /** The last entries file that this writer has uploaded. Each upload first checks that it still exists. */
@@ -103,45 +108,53 @@ export class TimelineWriter {
   readonly monitor: ChainMonitor;
   readonly #context: WriterContext;
   readonly #stop = new AbortController();
+  /** Makes a snapshot due at once, until `taken` postpones it by `--backup-snapshot-interval`. */
   readonly #schedule: SnapshotSchedule;
   #timeline: CurrentTimeline;
   #chain: ChainState = { state: "awaiting first snapshot" };
   #entries: EntriesState = { state: "gathering" };
   #snapshot: SnapshotState = { state: "none", index: 0 };
   #sent: Sent = { point: { index: 0 as RaftIndex, revision: 0 as Revision, atMs: 0 } };
-  /** Reads the log after `#sent`. Opened on first use. */
+  /** Reads the log after `#sent` into the next entries file. Opened on first use. */
   #gatherer: EntriesGatherer | undefined;
 
-  private constructor(context: WriterContext, links: TimelineLinks) {
+  private constructor(context: WriterContext, found: FoundParent | undefined) {
+    // These go into the timeline's metadata. If it starts with a snapshot of its own, entries may be missing after its parent.
+    const { parent, grandparent, start } = found ?? {};
+    const followsGap = start?.kind === "new snapshot";
+
     this.#context = context;
     this.#schedule = new SnapshotSchedule(context.deps.settings.snapshotIntervalMs);
-    this.#timeline = this.#newTimeline(links);
+    this.#timeline = new CurrentTimeline(context, this.#stop.signal, { parent, grandparent, followsGap });
     this.monitor = new ChainMonitor(context, this.#stop.signal, (broken) => this.#onBroken(broken));
   }
 
   /**
-   * Extends the chain of an earlier leader if possible. Otherwise starts with a snapshot, and resolves when its upload has started.
-   * @param found Undefined if the target has no history of this cluster.
+   * Extends the chain of an earlier leader if that is intact, and this member's log reaches back to its end. Otherwise starts with a
+   * snapshot, and resolves when its upload has started.
+   * @param found The end of this cluster's history in the target, and which of the two applies. Undefined if there is no such history.
    */
   static async start(context: WriterContext, found: FoundParent | undefined): Promise<TimelineWriter> {
-    const { parent, grandparent, start } = found ?? {};
-    const followsGap = start?.kind === "new snapshot";
-    const writer = new TimelineWriter(context, { parent, grandparent, followsGap });
+    const writer = new TimelineWriter(context, found);
 
-    if (start?.kind === "extend chain") writer.#extendChain(start.chain, start.hasOtherKey);
+    const start = found?.start;
+    if (start?.kind === "extend chain") writer.#extendChain(start.chain, start.hasOtherEncryptionKey);
     else await writer.#startWithSnapshot();
     return writer;
   }
 
-  #extendChain({ snapshot, sources, to }: LatestChain, hasOtherKey: boolean): void {
-    const { clock } = this.#context.deps;
+  #extendChain({ snapshot, sources, to }: LatestChain, hasOtherEncryptionKey: boolean): void {
+    // The snapshot precedes this writer, so the chain needs all of its files.
     this.#chain = { state: "intact", snapshot, earlier: sources, startIndex: 0 };
     this.#sent = { point: to };
 
-    // Otherwise a snapshot is due at once.
+    // After a change of the key, a snapshot stays due, so that the latest recovery point soon needs only the new key.
+    if (hasOtherEncryptionKey) return;
+
+    const { clock } = this.#context.deps;
     const ageMs = clock.wallMs() - snapshot.atMs;
     const isAgeKnown = ageMs > -clockSkewMsMax;
-    if (isAgeKnown && !hasOtherKey) this.#schedule.taken(clock.monotonicMs() - Math.max(0, ageMs));
+    if (isAgeKnown) this.#schedule.taken(clock.monotonicMs() - Math.max(0, ageMs));
   }
 
   async #startWithSnapshot(): Promise<void> {
@@ -153,7 +166,10 @@ export class TimelineWriter {
     if (fingerprint !== undefined) await this.#sendFile(fingerprint).catch(() => {});
   }
 
-  /** Returns the last entries up to `point`, by which the next leader can recognize the history of an idle cluster. */
+  /**
+   * Returns the last entries up to `point`. No restore needs them, but they are the history's *fingerprint*: the next leader recognizes
+   * its cluster's history by finding the last uploaded request in its own log, and an idle cluster would upload none.
+   */
   async #fingerprintFile(point: AppliedPoint): Promise<EntriesFile | undefined> {
     const { log, server } = this.#context.deps;
 
@@ -211,7 +227,7 @@ export class TimelineWriter {
     this.#schedule.replace(clock.monotonicMs());
 
     // The bad file may be this timeline's metadata.
-    if (this.#timeline.state === "open") this.#timeline = { ...this.#timeline, state: "closing" };
+    this.#timeline.close();
   }
 
   // Entries.
@@ -271,20 +287,15 @@ export class TimelineWriter {
   }
 
   async #sendFile(file: EntriesFile): Promise<void> {
-    const { index, revision, atMs, chunks, totalBytes } = file;
-    const fileName = formatName({ kind: "entries", timeline: this.#timeline.id, ...file });
+    const { index, revision, atMs } = file;
+    const highestIndex = Math.max(index, this.#snapshot.index) as RaftIndex;
     try {
-      await this.#prepareUpload(Math.max(index, this.#snapshot.index) as RaftIndex);
-      await this.#upload(fileName, chunks, totalBytes, this.#stop.signal, this.#sent.fileName);
+      const fileName = await this.#timeline.addEntries(file, highestIndex, this.#sent.fileName);
+      this.#sent = { point: { index, revision, atMs }, fileName };
     } catch (error) {
       if (error instanceof FileGoneError) this.#entries = { state: "ended" };
       throw error;
     }
-    this.#sent = { point: { index, revision, atMs }, fileName };
-
-    const entriesFiles = this.#timeline.entriesFiles + 1;
-    const isFull = entriesFiles >= this.#context.deps.settings.timelineFilesMax;
-    this.#timeline = { ...this.#timeline, entriesFiles, state: isFull ? "closing" : this.#timeline.state };
   }
 
   // Snapshots.
@@ -318,6 +329,7 @@ export class TimelineWriter {
       throw previous.error;
     }
 
+    // A snapshot that the monitor has read back ends the backoff between replacements of broken chains.
     const usable = this.chain?.snapshot;
     const isVerified = usable !== undefined && usable === this.monitor.verified;
     if (isVerified) this.#schedule.verified();
@@ -336,7 +348,7 @@ export class TimelineWriter {
     const { server, clock, metrics } = this.#context.deps;
 
     // Write the metadata first: the target may be unreachable, and opening a snapshot reads the entire store.
-    await this.#openTimeline();
+    await this.#timeline.open();
 
     const abandoned = new AbortController();
     const signal = AbortSignal.any([this.#stop.signal, abandoned.signal]);
@@ -354,8 +366,7 @@ export class TimelineWriter {
 
     const send = async () => {
       try {
-        await this.#prepareUpload(index);
-        await this.#upload(file.name, snapshotContent(server, snapshot, signal), file.bytes, signal);
+        await this.#timeline.addSnapshot(file, snapshotContent(server, snapshot, signal), signal);
 
         this.#snapshot = { state: "uploaded", index };
         this.#chain = { state: "intact", snapshot: file, earlier: [], startIndex };
@@ -375,36 +386,12 @@ export class TimelineWriter {
 
   /** The last timeline of this writer's history that exists in the target. */
   get tipId(): string | undefined {
-    const { id, state, parent } = this.#timeline;
-    return state === "new" ? parent?.timeline : id;
+    return this.#timeline.tipId;
   }
 
-  #newTimeline(links: TimelineLinks): CurrentTimeline {
-    const { clock, random } = this.#context.deps;
-    const beginMs = clock.wallMs();
-    return { ...links, id: timelineId(beginMs, random()), beginMs, state: "new", entriesFiles: 0 };
-  }
-
-  /** Uploads the metadata of a new timeline. */
-  async #openTimeline(): Promise<void> {
-    const { id, state, beginMs, parent, grandparent, followsGap } = this.#timeline;
-    if (state !== "new") return;
-
-    const { deps, generation } = this.#context;
-    const { retentionMs, snapshotIntervalMs } = deps.settings;
-    const links = { parent, grandparent, followsGap, generation };
-    const settings = { keyId: deps.keyIds[0], retentionMs, snapshotIntervalMs };
-    const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, ...settings });
-
-    const name = formatName({ kind: "metadata", timeline: id });
-    await this.#upload(name, [file], file.length, this.#stop.signal);
-    this.#timeline = { ...this.#timeline, state: "open" };
-  }
-
-  /** Replaces a closing timeline with a child that starts after the uploaded entries. */
+  /** Replaces a closing timeline, which is full or may be corrupt, with a child that starts after the uploaded entries. */
   #rotateIfDue(): void {
-    const { id, state, parent } = this.#timeline;
-    if (state !== "closing") return;
+    if (!this.#timeline.isClosing) return;
 
     // A failed attempt may have created the file in the current timeline, so the retry must go there too.
     if (this.#entries.state === "sending") return;
@@ -415,45 +402,9 @@ export class TimelineWriter {
     const index = this.sentIndex;
     if (this.#chain.state === "intact") {
       const { earlier, startIndex } = this.#chain;
-      this.#chain = { ...this.#chain, earlier: [...earlier, { timeline: id, startIndex, through: index }] };
+      const closed = { timeline: this.#timeline.id, startIndex, through: index };
+      this.#chain = { ...this.#chain, earlier: [...earlier, closed] };
     }
-    this.#timeline = this.#newTimeline({
-      parent: { timeline: id, index },
-      grandparent: parent,
-      followsGap: false,
-    });
-  }
-
-  // Uploads.
-
-  /** @param index The highest index that the timeline may hold after the upload. */
-  async #prepareUpload(index: RaftIndex): Promise<void> {
-    await this.#openTimeline();
-
-    const { generation, savePosition } = this.#context;
-    const { id, parent } = this.#timeline;
-    await savePosition({ written: { timeline: id, index }, parent, generation });
-  }
-
-  /** @param after The name of a file that must still exist. */
-  #upload(
-    name: string,
-    content: BackupContent,
-    totalBytes: number,
-    signal: AbortSignal,
-    after?: string,
-  ): Promise<void> {
-    const { deps, onStall, prepareTarget } = this.#context;
-    return upload({
-      target: deps.target,
-      clock: deps.clock,
-      name,
-      content,
-      totalBytes,
-      after,
-      prepare: () => prepareTarget(this.#timeline.state === "new"),
-      signal,
-      onStall,
-    });
+    this.#timeline = this.#timeline.child(index);
   }
 }
