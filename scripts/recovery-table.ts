@@ -35,7 +35,7 @@ function comparedLate(revision: number): Facts {
     history: uncompared,
     comparison: ahead,
     revision,
-    leaseEnds: 0,
+    leaseRevisions: 0,
     isSoleVoter: true,
   };
   return factsOf(serving({ upload, revision }));

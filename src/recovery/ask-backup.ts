@@ -101,5 +101,5 @@ function hasLostBackup(histories: readonly History[], { position }: LocalHistory
 
 function summaryOf({ staleness, related }: ReturnType<typeof compareWithBackup>): Comparison {
   const ends = related.map((history) => ({ end: endOf(history), revision: revisionOf(history) }));
-  return { staleness, related: ends };
+  return { staleness, ofCluster: ends };
 }

@@ -14,7 +14,7 @@ import type { MemberHooks } from "./host.ts";
 interface BackedUpMember {
   readonly config: Config;
   readonly target: BackupTarget;
-  readonly server: Pick<EtcdServer, "cluster" | "store" | "leaseEnds">;
+  readonly server: Pick<EtcdServer, "cluster" | "store" | "leaseRevisions">;
   readonly hooks: MemberHooks;
 }
 
@@ -41,8 +41,14 @@ export function backupHistoryOf({
     const comparison = await compareBeforeUpload({ config, target, history }, data);
 
     const isSoleVoter = cluster.voters().length === 1;
-    const { leaseEnds } = server;
-    const generation = await hooks.beforeUpload({ history, comparison, revision, leaseEnds, isSoleVoter });
+    const { leaseRevisions } = server;
+    const generation = await hooks.beforeUpload({
+      history,
+      comparison,
+      revision,
+      leaseRevisions,
+      isSoleVoter,
+    });
     if (generation !== undefined) {
       const position = encodePosition({ target: (await readPosition(config)).target, generation });
       await replaceFile(nodeDisk, memberDir, names.backupPosition, position);

@@ -30,7 +30,7 @@ const serve = {
   requiredIndex: 0,
   mustBump: false,
   backupRevision: 0,
-  bumpState: "uncompared",
+  historyAfterBump: "uncompared",
 };
 const disabled = (wasUsed: boolean): BackupState => ({ state: "disabled", wasUsed });
 
@@ -51,7 +51,7 @@ describe("decide, for a sole voter that has loaded its data", () => {
 
   it("serves current data, and would start a generation above the backup if it is forced", () => {
     const step = decide(factsOf(loaded(), { backup: current }));
-    assert.deepEqual(step, { ...serve, backupRevision: 100, bumpState: "new generation" });
+    assert.deepEqual(step, { ...serve, backupRevision: 100, historyAfterBump: "new generation" });
   });
 
   it("closes stale data and records why, or keeps it if the policy says so", () => {
@@ -99,9 +99,9 @@ describe("decide, for a sole voter that has loaded its data", () => {
   it("raises chosen data above the backup, also if only an earlier comparison knows its revision", () => {
     const stepOf = (history: HistoryState, backup: BackupState, revision = 100) =>
       preview(factsOf(loaded({ revision }), { history, backup })).step;
-    const related = [historyTo(300), historyTo(200)];
+    const ofCluster = [historyTo(300), historyTo(200)];
 
-    assert.deepEqual(stepOf(newGeneration("new"), { ...current, related }), {
+    assert.deepEqual(stepOf(newGeneration("new"), { ...current, ofCluster }), {
       ...serve,
       mustBump: true,
       backupRevision: 300,
@@ -112,12 +112,12 @@ describe("decide, for a sole voter that has loaded its data", () => {
       backupRevision: 200,
     });
     assert.deepEqual(stepOf(newGeneration("new", 200), silent, raised), { ...serve, backupRevision: 200 });
-    assert.deepEqual(stepOf(newGeneration("new"), { ...current, related: [] }), serve);
+    assert.deepEqual(stepOf(newGeneration("new"), { ...current, ofCluster: [] }), serve);
   });
 
   it("raises forked data above the backup once, without asking it", () => {
     const history = { kind: "forked", backupRevision: 200 } as const;
-    const forked = { ...serve, backupRevision: 200, bumpState: "forked" };
+    const forked = { ...serve, backupRevision: 200, historyAfterBump: "forked" };
     assert.deepEqual(decide(factsOf(loaded(), { history })), { ...forked, mustBump: true });
     assert.deepEqual(decide(factsOf(loaded({ revision: raised }), { history })), forked);
   });
@@ -223,7 +223,7 @@ describe("decide, before the first upload of a member that is not in sync", () =
       history: uncompared,
       comparison: ahead,
       revision: 100,
-      leaseEnds: 0,
+      leaseRevisions: 0,
       isSoleVoter: true,
       ...changes,
     };
@@ -241,12 +241,12 @@ describe("decide, before the first upload of a member that is not in sync", () =
 
   it("does not count the end of a lease as a write", () => {
     const history = { ...behind, generation: undefined, since: { ...since, idleRevision: 102 } };
-    assert.deepEqual(stepOf({ revision: 102, leaseEnds: 2 }), {
+    assert.deepEqual(stepOf({ revision: 102, leaseRevisions: 2 }), {
       action: "close",
       next: { state: "closed" },
       history,
     });
-    assert.deepEqual(stepOf({ revision: 103, leaseEnds: 2 }), stepOf({ revision: 101 }));
+    assert.deepEqual(stepOf({ revision: 103, leaseRevisions: 2 }), stepOf({ revision: 101 }));
   });
 
   it("restarts a sole voter that has writes of its own above the backup, even if they follow the comparison", () => {
@@ -269,9 +269,9 @@ describe("decide, before the first upload of a member that is not in sync", () =
   });
 
   it("replaces a history with later revisions only if the data was chosen over it", () => {
-    const related = [historyTo(90), historyTo(100), historyTo(200)];
+    const ofCluster = [historyTo(90), historyTo(100), historyTo(200)];
     const replaced = (history: HistoryState, comparison: PendingUpload["comparison"]) => {
-      const step = stepOf({ history, comparison: { ...comparison, related }, isSoleVoter: false });
+      const step = stepOf({ history, comparison: { ...comparison, ofCluster }, isSoleVoter: false });
       assert.ok(step.action === "upload" && step.generation?.id === "new");
       return step.generation.replaces.map(({ timeline }) => timeline);
     };

@@ -1,27 +1,50 @@
 /**
- * The part of `decide` that compares a member's usable data with its backup. Pure. No result replaces the data.
+ * Decides what a member with usable data does about its backup. Pure. No result replaces or deletes the data.
  *
- * Data is *stale* if the backup has writes that it lacks, for example after a disk was rolled back. Serving it would issue the same
- * revisions a second time. So the member waits for an operator, or else it *bumps* its revision far above the backup's.
+ * ## The problem
  *
- * A bump can start a new *generation* of the backup. The first upload of a generation names the histories that it replaces, and
- * restores ignore those from then on. Without a new generation, both histories stay, and the operator of a restore must choose.
+ * A disk is rolled back to revision 100, while the backup reaches revision 200. That data is *stale*: serving it would issue revisions
+ * 101 to 200 a second time. So the member waits for an operator, or it *bumps* its revision by a billion. Only a *sole voter*, the one
+ * voting member of its cluster, can bump, and only while it starts. `isFarAbove(a, b)` is true if a bump separates `a` from `b`.
+ *
+ * After a bump, the backup holds two histories. If the first upload starts a new *generation*, it names the histories that it replaces,
+ * and restores ignore those. Otherwise both stay, and the operator of a restore must choose.
+ *
+ * ## Inputs
+ *
+ * `backup.state` is "disabled" without `--backup-to`, "unasked" at first, and then "silent" (no usable response) or "compared".
+ * The comparison itself is made by backup/compare.ts. It yields `staleness`, which is undefined if the data lacks nothing, and whose
+ * `reason` is the text for the operator. It also yields `ofCluster`: the histories in the target that this cluster has written.
  *
  * `history` is what the member has recorded on its disk since its last upload:
  *
- * | kind           | meaning                                                                                          |
- * | -------------- | ------------------------------------------------------------------------------------------------ |
- * | in sync        | Nothing: as far as the member knows, the backup continues its data.                              |
- * | uncompared     | It has served or bumped while the backup did not respond. `since` is where its data ended then.  |
- * | behind         | A comparison has found the data stale. That holds until the backup responds again.               |
- * | forked         | A late comparison has found that the member and the backup each have writes of their own.        |
- * | new generation | Its next upload starts `generation`. The two kinds with `since` can have a `generation` as well. |
+ * | kind           | meaning                                                                                           |
+ * | -------------- | ------------------------------------------------------------------------------------------------- |
+ * | in sync        | Nothing: as far as the member knows, the backup continues its data.                               |
+ * | uncompared     | It has served or bumped while the backup was silent. `since` is where its data ended then.        |
+ * | behind         | A comparison has found the data stale. That holds until the next comparison. It has `since` too.  |
+ * | forked         | A late comparison has found that the member and the backup each have writes of their own.         |
+ * | new generation | Its next upload starts `generation`. The two kinds with `since` can have a `generation` as well.  |
  *
- * `since.idleRevision` is the highest revision that the member can reach without a write from a client.
- * A generation `isChosen` if an operator, a setting or a comparison has decided that this data replaces whatever the backup has.
+ * `since.idleRevision` is the highest revision that the member can reach without a write from a client. A generation `isChosen` if an
+ * operator, a setting or a comparison has decided that this data replaces whatever the backup has.
  *
- * There are three decisions: before Raft starts (`decideLoaded`), until a member of a cluster has joined (`decideElections`), and
- * before a leader's first upload (`decideUpload`). Most steps change a fact, after which the same function decides again.
+ * ## Results
+ *
+ * loop.ts performs the returned step, updates the facts, and asks again:
+ *
+ * | action     | effect                                                                                                |
+ * | ---------- | ----------------------------------------------------------------------------------------------------- |
+ * | ask backup | Compares, which changes `backup`.                                                                     |
+ * | record     | Writes `history` to the disk.                                                                         |
+ * | keep       | Records a chosen generation, after which the data is no longer stale.                                 |
+ * | serve      | Starts Raft. With `mustBump`, it first bumps above `backupRevision`, and records `historyAfterBump`.  |
+ * | require    | Changes `requiredIndex`, the shortest log that may win an election. 0 allows all.                     |
+ * | watch      | Keeps running. With `stale`, it reports that the cluster waits for an operator.                       |
+ * | upload     | Lets the backup writer start. The member is then in sync.                                             |
+ * | close      | Records `history` and stops Raft. If `next` is "stale", it waits for an operator. Else it restarts.   |
+ *
+ * Record, keep, upload and close can carry a `warning`, which is logged. The three sections below are independent decisions.
  */
 import type { Generation } from "../backup/timeline-file.ts";
 import type { VoterData } from "../replication/raft/bootstrap.ts";
@@ -41,31 +64,35 @@ const leaderPollMs = 1_000;
 /** No log is this long, so the member takes part in no election. */
 const noElections = Number.MAX_SAFE_INTEGER;
 
-/** Starts Raft with the data as it is. Only a forced start bumps the revision then. */
+/** Starts Raft with the data as it is. `--force-new-cluster` bumps the revision even then. */
 const serve: ServeStep = {
   action: "serve",
   requiredIndex: 0,
   mustBump: false,
   backupRevision: 0,
-  bumpState: "uncompared",
+  historyAfterBump: "uncompared",
 };
+
+// ---- before Raft starts ----
 
 /** Decides whether a voter with usable data may start Raft. */
 export function decideLoaded(facts: Facts, data: VoterData): Step {
-  const { policy, history, backup } = facts;
+  if (data.isSoleVoter) return decideSoleVoter(facts, data);
 
-  if (!data.isSoleVoter) {
-    // Its peers may have the writes that it lacks, so it starts at once, and `decideElections` continues.
-    const compares = backup.state !== "disabled" && policy.onStale === "wait";
-    return { ...serve, requiredIndex: compares ? noElections : 0 };
-  }
+  // Its peers may have the writes that it lacks, so it starts at once, and `decideElections` continues.
+  const compares = facts.backup.state !== "disabled" && facts.policy.onStale === "wait";
+  return { ...serve, requiredIndex: compares ? noElections : 0 };
+}
+
+function decideSoleVoter(facts: Facts, data: VoterData): Step {
+  const { history, backup } = facts;
 
   if (history.kind === "forked") {
     // `decideUpload` has restarted the member for this bump. The backup's writes may be the ones that the operator wants, so the
     // state stays "forked": a new generation would make restores ignore them.
     const { backupRevision } = history;
     const mustBump = !isFarAbove(data.revision, backupRevision);
-    return { ...serve, mustBump, backupRevision, bumpState: "forked" };
+    return { ...serve, mustBump, backupRevision, historyAfterBump: "forked" };
   }
 
   const hasRecordedEnd = history.since !== undefined;
@@ -90,6 +117,7 @@ export function decideLoaded(facts: Facts, data: VoterData): Step {
 }
 
 function askBackup(history: HistoryState, data: VoterData): Step {
+  // `--force-new-cluster` is used after the loss of other members, which may have had later writes.
   const mayLackWrites = data.isForced || history.kind === "behind";
   return { action: "ask backup", timeoutMs: mayLackWrites ? recoveryOfflineAfterMs : offlineAfterMs };
 }
@@ -99,13 +127,17 @@ function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | u
   // Stryker disable next-line ConditionalExpression: no other history has a staleness
   if (backup.state !== "compared") return history.kind === "behind" ? history.staleness : undefined;
 
-  // Writes after a bump repeat no revision, and clients rely on them as much as on those in the backup.
+  // Only a bump without a comparison records a generation that is not chosen. Writes after that bump repeat no revision, and clients
+  // rely on them as much as on those in the backup.
   const hasBumpedUncompared = history.generation?.isChosen === false;
   const hasWritten = history.since !== undefined && data.revision > history.since.idleRevision;
   return hasBumpedUncompared && hasWritten ? undefined : backup.staleness;
 }
 
-/** No comparison can tell an old disk image from an original whose copy has run on, so only an operator or a setting chooses. */
+/**
+ * The data may be an old disk image. Or it is the original, and a test copy of it has written to the same backup. No comparison can
+ * tell which, so only an operator chooses, or `--recovery off`.
+ */
 function decideStale({ policy, history }: Facts, data: VoterData, staleness: Staleness): Step {
   const { reason, backupRevision } = staleness;
   if (policy.onStale === "keep") return { action: "keep", backupRevision, warning: { kind: "kept", reason } };
@@ -132,9 +164,11 @@ function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
     ...serve,
     mustBump,
     backupRevision,
-    bumpState: startsGeneration ? "new generation" : "uncompared",
+    historyAfterBump: startsGeneration ? "new generation" : "uncompared",
   };
 }
+
+// ---- until a member with peers has joined its cluster ----
 
 /**
  * Keeps a cluster whose members are all stale from electing a leader: a member neither campaigns with, nor votes for, a log that ends
@@ -175,10 +209,13 @@ function allowElections(history: HistoryState, data: VoterData): Step {
 }
 
 function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness): boolean {
-  // If the last entries of a solo leader are empty, its peer gets them from the witness, but only as a candidate.
+  // In a pair with a witness, one member can commit entries while its peer is down. If those hold no write, the peer may still win an
+  // election with the witness's vote, and only then receives them. So it must be allowed to campaign with the shorter log.
   const mayLackOnlyEmptyEntries = data.hasWitness && data.revision >= backupRevision;
   return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
+
+// ---- before a leader's first upload ----
 
 /**
  * Decides what a leader that is not in sync does before its first upload. It has been serving, so it may have accepted writes.
@@ -190,8 +227,9 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   const generation = generationToStart(upload);
   if (staleness === undefined) return { action: "upload", generation };
 
-  // The end of a lease is not a write that could be lost: in the backup, that lease ends too.
-  const isIdle = history.since !== undefined && revision - upload.leaseEnds <= history.since.idleRevision;
+  // A lease that ends deletes its keys, which takes a revision. That is not a write that could be lost: in the backup, it ends too.
+  const writtenRevision = revision - upload.leaseRevisions;
+  const isIdle = history.since !== undefined && writtenRevision <= history.since.idleRevision;
   if (isSoleVoter && isIdle) {
     // The member restarts, and then waits or keeps the data, as if the backup had responded in time.
     const since = { ...history.since, idleRevision: revision };
@@ -206,7 +244,6 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   }
 
   // Both sides have acknowledged writes, and the clients depend on this one. It continues, but must not repeat the other's revisions.
-  // Only a sole voter can bump, and only while it starts.
   const { reason, backupRevision } = staleness;
   const warning: Warning = { kind: "forked", reason };
   const mustBump = isSoleVoter && !isFarAbove(revision, backupRevision);
@@ -222,17 +259,19 @@ function generationToStart({ history, comparison, revision }: PendingUpload): Ge
   // Unless the data was chosen over the backup, a history with later revisions stays current beside the member's.
   const { id, isChosen } = history.generation;
   const replacesAll = isChosen && comparison.staleness === undefined;
-  const replaced = comparison.related.filter((other) => replacesAll || other.revision < revision);
+  const replaced = comparison.ofCluster.filter((other) => replacesAll || other.revision < revision);
   return { id, replaces: replaced.map(({ end }) => end) };
 }
+
+// ---- shared by the decisions ----
 
 function restartWith(history: HistoryState): CloseStep {
   return { action: "close", next: { state: "closed" }, history };
 }
 
 /** The highest revision in this cluster's histories in the backup; 0 if there is none. */
-const highestRevisionOf = ({ related }: Comparison): number =>
-  Math.max(0, ...related.map(({ revision }) => revision));
+const highestRevisionOf = ({ ofCluster }: Comparison): number =>
+  Math.max(0, ...ofCluster.map(({ revision }) => revision));
 
 /** Where the data ended when it was last in sync. The first record stays, because later writes would hide that the backup was ahead. */
 const endOf = (history: HistoryState, { index, revision }: VoterData): UncomparedEnd =>

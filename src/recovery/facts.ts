@@ -89,8 +89,8 @@ export interface PendingUpload {
   readonly comparison: Comparison;
   /** The member's revision in the comparison. */
   readonly revision: number;
-  /** How many of the revisions since the start are the ends of leases. */
-  readonly leaseEnds: number;
+  /** How many of the revisions since the start have only deleted the keys of a lease. */
+  readonly leaseRevisions: number;
   readonly isSoleVoter: boolean;
 }
 
@@ -133,8 +133,8 @@ export type BackupState =
 export interface Comparison {
   /** Undefined if the member lacks nothing. */
   readonly staleness: Staleness | undefined;
-  /** The histories that a revision bump would replace. */
-  readonly related: readonly { readonly end: TimelineLink; readonly revision: number }[];
+  /** The histories that this cluster has written, which a revision bump would replace. */
+  readonly ofCluster: readonly { readonly end: TimelineLink; readonly revision: number }[];
 }
 
 /** What this process has tried. `attemptsAfter` keeps it current. */

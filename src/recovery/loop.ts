@@ -193,15 +193,15 @@ class RecoveryLoop<Member extends RecoveringMember> {
     return history;
   }
 
-  #checkOf({ requiredIndex, mustBump, backupRevision, bumpState }: ServeStep): BackupCheck {
+  #checkOf({ requiredIndex, mustBump, backupRevision, historyAfterBump }: ServeStep): BackupCheck {
     const host = this.#host;
     const { history } = this.#facts;
 
     // The bump must not happen unless it is recorded.
     const onBump = async (made: RevisionBump) => {
-      if (bumpState === "new generation")
+      if (historyAfterBump === "new generation")
         await host.writeHistory(newGeneration(host.newGenerationId(), backupRevision));
-      if (bumpState === "uncompared")
+      if (historyAfterBump === "uncompared")
         await host.writeHistory(afterBump(history, made, host.newGenerationId()));
     };
     return { requiredIndex, mustBump, issuedRevision: backupRevision, onBump };

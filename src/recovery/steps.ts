@@ -61,7 +61,7 @@ export interface ServeStep {
   /** The revision that a bump must rise above. */
   readonly backupRevision: number;
   /** The kind of history state that a bump records. */
-  readonly bumpState: "new generation" | "uncompared" | "forked";
+  readonly historyAfterBump: "new generation" | "uncompared" | "forked";
 }
 
 /** Stops the member and closes its data directory. */

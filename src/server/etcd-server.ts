@@ -109,7 +109,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #caughtUp = Promise.withResolvers<void>();
   readonly #statusListeners = new Set<() => void>();
   readonly #removal = Promise.withResolvers<void>();
-  #leaseEnds = 0;
+  #leaseRevisions = 0;
   #isLearner = false;
   #hasFailed = false;
   #isStopping = false;
@@ -370,8 +370,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   }
 
   /** The number of revisions that this member has caused, since its start, by revoking a lease or letting it expire. */
-  get leaseEnds(): number {
-    return this.#leaseEnds;
+  get leaseRevisions(): number {
+    return this.#leaseRevisions;
   }
 
   /** @see ReplicatedLog.readIndex */
@@ -553,7 +553,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     result: unknown,
   ): void {
     if (request === undefined) return;
-    if (!error && request.kind === leaseRevoke && (result as RevokedKeys).count > 0) this.#leaseEnds++;
+    if (!error && request.kind === leaseRevoke && (result as RevokedKeys).count > 0) this.#leaseRevisions++;
     this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
       this.machine.isPermitted(proposed),
     );

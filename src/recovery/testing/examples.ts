@@ -32,7 +32,7 @@ export const uncompared: HistoryState = { kind: "uncompared", since };
 export const behind: HistoryState = { kind: "behind", since, staleness, isSoleVoter: true };
 
 /** A history that ends at `revision`, with ten revisions per entry. */
-export const historyTo = (revision: number): Comparison["related"][number] => ({
+export const historyTo = (revision: number): Comparison["ofCluster"][number] => ({
   end: { timeline: `to ${revision}`, index: (revision / 10) as RaftIndex },
   revision,
 });
@@ -40,9 +40,9 @@ export const historyTo = (revision: number): Comparison["related"][number] => ({
 export const current = {
   state: "compared",
   staleness: undefined,
-  related: [historyTo(100)],
+  ofCluster: [historyTo(100)],
 } satisfies BackupState;
-export const ahead = { state: "compared", staleness, related: [historyTo(200)] } satisfies BackupState;
+export const ahead = { state: "compared", staleness, ofCluster: [historyTo(200)] } satisfies BackupState;
 export const silent: BackupState = { state: "silent", reason: "no response" };
 
 export const error = new Error("the data is unusable");

@@ -58,11 +58,11 @@ export class SimBackup {
 
     const end = clusterId === this.#clusterId ? this.#latest!.position : undefined;
     if (end === undefined || end.appliedIndex <= index)
-      return Promise.resolve({ staleness: undefined, related: [] });
+      return Promise.resolve({ staleness: undefined, ofCluster: [] });
 
     const reason = `the backup reaches entry ${end.appliedIndex}`;
     const staleness = { reason, backupRevision: end.revision, requiredIndex: end.appliedIndex };
-    return Promise.resolve({ staleness, related: [] });
+    return Promise.resolve({ staleness, ofCluster: [] });
   }
 
   restorerOf(member: SimMember): SimRestorer {
