@@ -9,6 +9,9 @@
  *     ticks, results of calls ──────────►  LogNode  ──► messages to peers
  *     progress of the state machine ────►           ──► committed entries, and confirmed reads
  *
+ * One call to the store runs at a time: a read, or an append. It fails if the store is silent for three election timeouts, or longer for
+ * a large payload. `StoreCaller` times calls and logs their failures, and the node decides whether to repeat them.
+ *
  * A proposal waits in `#queue` until there is a leader, and then in `#submitted` until it is applied. It is appended in the term in
  * which it was submitted, or never. So when a later term starts, the remaining ones can safely go back into the queue.
  */

@@ -7,6 +7,8 @@
  * 3. One read at a time has the *turn*, and ignores both rules. Otherwise a range that exceeds the limit would never complete.
  * 4. Memory is taken back from clients that read slowly: see `#reclaim`.
  *
+ * A *producer* is whatever adds bytes: a new "call", a "read" from the store, a small "message" on an open stream, a watcher's "replay"
+ * of history, or the next "batch" of a response that is sent as its client reads. The last two and reads have ceilings.
  * *Pending* bytes are queued for sending. *Held* bytes also include what reads have collected for responses that are not queued yet.
  * A client is *slow* while it does not read half of its pending bytes, and *stalled* while it does not read a sixteenth.
  */
@@ -235,6 +237,7 @@ export class ServerSendBudget {
   }
 
   #isTurnOver({ read, budget }: Turn): boolean {
+    // An idle read waits for its client, and a paused one for this budget.
     const { bytes, isEnded, isIdle, isPaused } = read;
     const isRunning = !isEnded && !isIdle && !isPaused;
     if (isRunning) return false;
@@ -301,7 +304,7 @@ export class ServerSendBudget {
       if (excessBytes <= 0 || budget === this.#uncounted || overdueMs < stallTimeoutMs) continue;
 
       aborted.push(budget.connection);
-      // Some of these bytes may not be released immediately.
+      // An abort resets only the unread streams. If the rest of these bytes remain, a later check aborts again, which closes the connection.
       excessBytes -= budget.pendingBytes;
     }
     forEachYielding(aborted, this.#clock, (connection) => connection.abortUnread());
