@@ -241,7 +241,7 @@ function obstaclesToFinish(file: SecretFile, states: readonly MemberState[]): st
     ...oldHosts.map((name) => `${name} has the old secret: run \`etclite join\` there with the new token`),
     ...silentHosts.map(
       (name) =>
-        `${name} does not respond: start it and run \`etclite join\` there, or run \`etclite leave ${name}\` if it is gone`,
+        `${name} does not respond: start or repair it and run \`etclite join\` there, or run \`etclite leave ${name}\` if it is gone`,
     ),
     ...oldUsers.map(
       (user) =>

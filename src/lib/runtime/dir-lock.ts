@@ -32,7 +32,7 @@ export interface DirLock {
 export class DirInUseError extends Error {
   readonly dir: string;
   constructor(dir: string) {
-    super(`the directory ${dir} is in use by another server`);
+    super(`the directory ${dir} is in use by another server: stop that server first`);
     this.name = "DirInUseError";
     this.dir = dir;
   }
