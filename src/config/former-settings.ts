@@ -6,8 +6,10 @@
 
 /** What to do instead, by flag name. */
 export const formerSettings: Readonly<Record<string, string>> = {
-  "backup-on-empty": 'set "recovery" to automatic (for restore), manual (for wait) or off (for ignore)',
-  "replace-corrupt-data": 'set "recovery" to manual (for false), or remove the setting (for true)',
+  "backup-on-empty":
+    'set "recovery" to automatic (for restore), manual (for wait) or off (for ignore); it also applies to corrupt data',
+  "replace-corrupt-data":
+    'set "recovery" to manual (for false), which also prevents an automatic restore, or remove the setting (for true)',
   "storage-cache-bytes": 'remove the setting, because "memory-limit" sizes all caches',
   "storage-overlay-bytes": 'remove the setting, because "memory-limit" sizes all buffers',
 };

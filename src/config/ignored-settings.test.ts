@@ -157,6 +157,11 @@ describe("an invalid value", () => {
     }
   });
 
+  it("of recovery is an error without a backup too, because the default may replace data", async () => {
+    for (const given of [file("recovery: false"), { env: { ETCD_RECOVERY: "wait" } }])
+      assert.match((await loadInvalid(given)).error, /recovery/i);
+  });
+
   it("is an error in a flag, in a setting that is switched on, and in the retention of a backup", async () => {
     const cases: [LoadInput, RegExp][] = [
       [{ args: ["--log-format=text"] }, /unknown log format: text, supported values json, console/],

@@ -143,7 +143,6 @@ const tuningFields: readonly FieldName[] = [
 ];
 
 const backupTuningFields: readonly FieldName[] = [
-  "recovery",
   "backupDelayMs",
   "backupSnapshotIntervalMs",
   "backupRetentionMs",
