@@ -130,6 +130,12 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
         assertSelectsPods(service, objects);
     });
   }
+  await report.check("backup.recovery applies without a backup", async () => {
+    const objects = await helm.objects({ image, backup: { recovery: "manual" } });
+    const [server] = find(objects, "StatefulSet", "etclite")["spec"].template.spec.containers;
+    const variable = server.env.find(({ name }: KubeObject) => name === "ETCD_RECOVERY");
+    assert.equal(variable?.value, "manual");
+  });
   for (const [values, expectedError] of rejectsUnsafeUpgrades) {
     await report.check(`rejects ${JSON.stringify({ ...values, image: undefined })}`, async () => {
       const { status, stderr } = await helm.run(["template", "etclite", chartDir], values);

@@ -61,7 +61,9 @@ ETCD_BACKUP_TO: {{ ternary "" .to $.Values.restore.enabled | quote }}
 ETCD_BACKUP_DELAY: {{ .delay | quote }}
 ETCD_BACKUP_SNAPSHOT_INTERVAL: {{ .snapshotInterval | quote }}
 ETCD_BACKUP_RETENTION: {{ .retention | quote }}
-{{- /* YAML reads an unquoted off as false. */}}
+{{- end }}
+{{- /* The server rejects automatic if it has nothing to recover from, as during a restore. YAML reads an unquoted off as false. */}}
+{{- if not (and $.Values.restore.enabled (eq (toString .recovery) "automatic")) }}
 ETCD_RECOVERY: {{ .recovery | toString | replace "false" "off" | quote }}
 {{- end }}
 AWS_REGION: {{ .s3.region | quote }}
