@@ -187,6 +187,30 @@ describe("connections without an identity", () => {
     assert.equal(admission.responses.usedBytes, MiB);
   });
 
+  it("displace idle clients only until they have half of the connections", () => {
+    const idleClientsLeft = (clients: number) => {
+      const host = new FakeTimerHost();
+      const admission = new Admission({ connectionsMax: 200 }, new CoarseTimers(host));
+      const idle = Array.from({ length: clients }, () => admission.open(noConnection, false));
+      admission.join({
+        undecidedConnections: 0,
+        closeOldestUndecided: () => false,
+        closeOldestIdle() {
+          const oldest = idle.shift();
+          oldest?.evict("idle");
+          return oldest !== undefined;
+        },
+      });
+
+      for (let count = 0; count < 500; count++) {
+        assert.ok(admission.admit());
+        admission.open(noConnection, true);
+      }
+      return idle.length;
+    };
+    assert.deepEqual([60, 150].map(idleClientsLeft), [60, 100]);
+  });
+
   it("share one rate, of which an occasional caller never runs out", () => {
     const host = new FakeTimerHost();
     const admission = new Admission({}, new CoarseTimers(host));

@@ -44,6 +44,8 @@ export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): nu
  * request, since clients often connect in bursts.
  */
 const idleGraceMs = 1_000;
+/** A burst of this many new connections is never a flood. */
+const burstConnections = 64;
 /** The fraction of the connections that may have an identity. The rest keeps health checks and logins possible. */
 const identifiedShare = 15 / 16;
 /** While memory is short, a connection without a call is replaced once it has been idle for this long. */
@@ -247,10 +249,13 @@ export class Admission implements AccountHost {
     const unidentified = this.anonymous.accounts.size + this.#undecided;
     if (identified + unidentified < this.#connectionsMax) return true;
 
+    // A flood of new connections may displace idle ones, but only until it has half of the limit.
+    const mayCloseIdle = unidentified < Math.max(burstConnections, this.#connectionsMax / 2);
+
     // The first of these that closes a connection suffices. Those within their grace period come last.
     return (
       this.#closeAnonymous(idleGraceMs) ||
-      this.#closeIdle(idleGraceMs) ||
+      (mayCloseIdle && this.#closeIdle(idleGraceMs)) ||
       this.#closeAnonymous(0) ||
       this.#closeIdle(0)
     );
