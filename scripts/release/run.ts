@@ -189,8 +189,11 @@ function measured(dir: string, file: string): Artifact {
 }
 
 async function buildAll(into: string): Promise<Artifact[]> {
-  rmSync(into, { recursive: true, force: true });
   mkdirSync(into, { recursive: true });
+  // Builds are reproducible, so building again must not erase a failure. The results are ignored for other binaries.
+  const outdated = readdirSync(into).filter((name) => name !== "PROOF.json");
+  for (const name of outdated) rmSync(join(into, name), { recursive: true });
+
   const artifacts: Artifact[] = [];
   for (const archive of archives) artifacts.push(await buildArchive(archive, into));
   for (const file of await buildPackages(into, version)) artifacts.push(measured(into, file));
