@@ -346,8 +346,8 @@ function checkMemoryLimit({ memoryLimitBytes, maxRequestBytes }: Settings): void
   const bytesMin = memoryLimitBytesMin(Math.min(maxRequestBytes, maxRequestBytesMax));
   if (memoryLimitBytes === 0 || memoryLimitBytes >= bytesMin) return;
   throw new ConfigError(
-    `--memory-limit must be at least ${formatMebibytes(bytesMin)} with --max-request-bytes ${maxRequestBytes} ` +
-      `(set to ${memoryLimitBytes} bytes)`,
+    `--memory-limit is ${memoryLimitBytes} bytes, but must be at least ${formatMebibytes(bytesMin)} ` +
+      `with --max-request-bytes ${maxRequestBytes}`,
     { settings: ["memoryLimitBytes"] },
   );
 }

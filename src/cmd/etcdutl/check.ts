@@ -64,9 +64,9 @@ function textOf({ log, store, notes, problems }: DirReport, start: StartDescript
   const lines: string[] = [];
   if (log) {
     const { dir, segments, entries, firstIndex, lastIndex, lastTerm, commit } = log;
+    const range = entries === 0 ? `after entry ${lastIndex}` : `from ${firstIndex} to ${lastIndex}`;
     lines.push(
-      `log: ${dir}: ${segments} segments, ${entries} entries, from ${firstIndex} to ${lastIndex} of term ${lastTerm}, ` +
-        `committed up to ${commit}`,
+      `log: ${dir}: ${segments} segments, ${entries} entries, ${range} of term ${lastTerm}, committed up to ${commit}`,
     );
   }
   if (store) {

@@ -232,7 +232,8 @@ async function chownWal(dataDir: string, walDir: string): Promise<void> {
 async function rejectMember(dataDir: string): Promise<void> {
   if (await exists(memberDirOf(dataDir))) {
     throw new Error(
-      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${memberDirOf(dataDir)} exists already`,
+      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${memberDirOf(dataDir)} exists already; ` +
+        "stop the member and move that directory aside, or choose another --data-dir",
     );
   }
 }
