@@ -57,7 +57,7 @@ import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 const offlineAfterMs = 3_000;
 /** A start that is rare, and likely to lack writes, waits longer for a slow link. */
 const recoveryOfflineAfterMs = 15_000;
-/** A member that lacks writes usually gets them from a peer. It calls for an operator only after this long without a leader. */
+/** A member that lacks writes usually gets them from a peer. It calls for an operator only if it has no leader this long after its start. */
 const peerWaitMs = 5_000;
 const leaderPollMs = 1_000;
 

@@ -249,6 +249,7 @@ export class TimelineWriter {
   async sendEntries(waitMs: number): Promise<void> {
     const { deps, points } = this.#context;
 
+    // No snapshot starts during this loop, so under steady writes it must reach a file that is not due.
     for (;;) {
       this.#rotateIfDue();
       const file = this.#entries.state === "sending" ? this.#entries.file : await this.#nextFile(waitMs);

@@ -25,7 +25,7 @@ import type { ReadReservation } from "./read-reservation.ts";
 
 const MiB = 1024 * 1024;
 
-/** Why a connection is closed by `abortUnread`. */
+/** Why `abortUnread` closes a connection that has no unread stream left to reset. */
 export const notReadingReason = "client is not reading responses and the server send budget is exhausted";
 
 export interface SendLimits {
