@@ -202,7 +202,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     };
     const fault = () => {
       if (diskSpace.isFull) return "disk-full";
-      return log.isStuck === true || this.#writeError !== undefined ? "stuck" : undefined;
+
+      // After a split brain, the operator has to read both members' data. The one that has yielded redirects, as it has no leader.
+      const isStuck = log.isStuck === true && log.witness?.hasSplitBrain !== true;
+      return isStuck || this.#writeError !== undefined ? "stuck" : undefined;
     };
 
     const availability: Availability = new Availability({

@@ -58,6 +58,7 @@ async function assertSplit(world: World, winner: SimMember): Promise<void> {
   await cluster.run(10_000);
   await client.put(winner, "a", "3");
   await assert.rejects(client.put(loser, "a", "4"));
+  assert.equal(loser.server!.availability.absence, undefined, "the operator must be able to read its data");
   assert.deepEqual([await has(follower, "before"), await has(leader, "after")], [true, true]);
   await client.call(winner, "memberRemove", { ID: loser.id! });
   await cluster.until("the removed member to exit", () => !loser.isRunning);
