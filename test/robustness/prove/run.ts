@@ -21,6 +21,8 @@ import { readReport, releaseBlockers, reportText, summaryOf, withReport, writeRe
 
 /** Leaves time to build a suite's tools on first use. */
 const commandMsMax = 3_600_000;
+/** A background command gets almost no CPU time until the others have ended. */
+const backgroundMsMax = 4 * commandMsMax;
 /** Light commands are busy while they start. */
 const staggerMs = 10_000;
 
@@ -100,7 +102,7 @@ async function prove(guarantee: Guarantee): Promise<void> {
   const { status, stdout, stderr } = await exec(executable, args, {
     cwd: repository,
     env,
-    timeoutMs: commandMsMax,
+    timeoutMs: guarantee.schedule === "background" ? backgroundMsMax : commandMsMax,
   });
   const seconds = Math.round((performance.now() - startedMs) / 1000);
 

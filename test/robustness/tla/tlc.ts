@@ -22,8 +22,7 @@ export async function runTlc(
   const java = [`-Djava.io.tmpdir=${dir}`, "-XX:+UseSerialGC", "-Xmx1g", "-Xss64m", ...javaFlags];
   const tlc = ["-cp", jar, "tlc2.TLC", "-nowarning", "-workers", "1"];
   const files = ["-metadir", join(dir, "states"), "-config", `${module}.cfg`, `${module}.tla`];
-  const args = ["-n", "15", "java", ...java, ...tlc, ...files];
-  const { stdout, timedOut } = await exec("nice", args, { cwd: dir, timeoutMs });
+  const { stdout, timedOut } = await exec("java", [...java, ...tlc, ...files], { cwd: dir, timeoutMs });
   if (timedOut) throw new Error(`TLC timed out after ${timeoutMs} ms`);
   return stdout;
 }
