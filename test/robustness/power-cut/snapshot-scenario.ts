@@ -19,6 +19,8 @@ interface Member {
 }
 
 const logFlags = ["--snapshot-count=10", "--snapshot-catchup-entries=2"];
+/** An emulated JIT build can be silent for longer than the default allows. */
+const peerFlags = ["--raft-read-timeout=60s", "--raft-write-timeout=60s"];
 /** The leader must not step down while the guest is slow. */
 const longTimeouts = ["--election-timeout=10000"];
 const shortTimeouts = ["--heartbeat-interval=20", "--election-timeout=200"];
@@ -117,7 +119,7 @@ async function describeMembers({ dir }: Stage): Promise<[Member, Member, Member]
       `--initial-advertise-peer-urls=${url}`,
       `--initial-cluster=${cluster}`,
     ];
-    return { dir: join(dir, name), peerPort, flags: [...identity, ...logFlags] };
+    return { dir: join(dir, name), peerPort, flags: [...identity, ...logFlags, ...peerFlags] };
   });
   return members as [Member, Member, Member];
 }

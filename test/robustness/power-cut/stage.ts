@@ -9,7 +9,8 @@ import { Workload } from "./workload.ts";
 /** The guest's directory on the file system under test. After a cut, its contents are copied to the host. */
 export const filesDir = "/data/files";
 
-const startTimeoutMs = 120_000;
+/** On a slow and busy host, the JIT build needs more than two minutes to start and to install a snapshot. */
+const startTimeoutMs = 600_000;
 
 export type Phase =
   | "first start"
