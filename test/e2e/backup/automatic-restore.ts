@@ -141,7 +141,7 @@ const restricted = (restriction: Parameters<RestrictedTarget["restrict"]>[0], re
 });
 
 const failures: Readonly<Record<string, Row>> = {
-  "A member has data or does not respond": {
+  "Another member has data or does not respond": {
     size: 3,
     async run(site) {
       const [first, second, survivor] = site.cluster.members as [ClusterMember, ClusterMember, ClusterMember];

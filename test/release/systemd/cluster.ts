@@ -55,7 +55,7 @@ const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
     }
     await first.must(production.take("systemctl restart"));
     await first.must(healthy);
-    await first.eventually(`${onShare(production.take("utl backups")).trim()} 2>&1`, /files are intact/);
+    await first.eventually(`${onShare(production.take("utl drill")).trim()} 2>&1`, /files are intact/);
     assert.equal(await first.must("curl --fail 10.0.0.3:2381/readyz"), "ok\n");
   },
 

@@ -47,7 +47,7 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
     await site.each(`cat >> ${configFile}`, onShare(production.take("backup-to")));
     await site.each(production.take(".aws/config", "systemctl restart"));
     await first.must(ready);
-    assert.match((await first.run(onShare(production.take("utl backups")))).stderr, /files are intact/);
+    assert.match((await first.run(onShare(production.take("utl drill")))).stderr, /files are intact/);
     assert.equal(await client.must("curl -f 10.0.0.3:2381/readyz"), "ok\n");
 
     await third[Symbol.asyncDispose]();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
-import { CodeBlocks } from "../../../framework/document-session.ts";
+import { CodeBlocks, sessionOf } from "../../../framework/document-session.ts";
 import { repository } from "../../../framework/paths.ts";
 import { documents } from "./documents.ts";
 
@@ -29,6 +29,12 @@ it("lists every page that has shell commands", () => {
     pages.filter((page) => !isListed(page)),
     [],
   );
+});
+
+it("can turn every page without a script into a shell session", () => {
+  for (const { path, script } of documents) {
+    if (script === undefined) assert.notEqual(sessionOf(path), "", path);
+  }
 });
 
 it("runs every shell block of a guide, or gives the reason for omitting it", () => {
