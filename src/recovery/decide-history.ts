@@ -14,7 +14,7 @@
  *
  * `backup.state` is "disabled" without `--backup-to`, "unasked" at first, and then "silent" (no usable response) or "compared".
  * The comparison itself is made by backup/compare.ts. It yields `staleness`, which is undefined if the data lacks nothing, and whose
- * `reason` is the text for the operator. It also yields `ofCluster`: the histories in the target that this cluster has written.
+ * `reason` is the text for the operator. `ofCluster` has the ends of the histories in the target that this cluster has written.
  *
  * `history` is what the member has recorded on its disk since its last upload:
  *

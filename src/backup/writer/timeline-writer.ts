@@ -9,7 +9,7 @@
  *
  * One writer can fill several timelines in turn: `#timeline.close()` requests the next, and `#rotateIfDue` switches once that is safe.
  *
- * The owner, `BackupWriter`, runs this loop, so no two public methods run at once:
+ * The owner, `BackupWriter`, runs this loop, so `sendEntries` and `snapshotIfDue` never run at once:
  *
  *     writer = await TimelineWriter.start(...)     when the member becomes the leader
  *     repeat at least once per second:
