@@ -27,6 +27,7 @@ const init = `#!/bin/busybox sh
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs devtmpfs /dev
+echo 0 >/proc/sys/vm/dirty_writeback_centisecs # on a slow host, periodic writeback would hide a missing sync
 for module in /modules/*; do insmod $module 2>/dev/null; done # some need CPU features
 ifconfig eth0 10.0.2.15 netmask 255.255.255.0
 echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet
