@@ -91,7 +91,16 @@ async function makeLeader(site: Site, member: string): Promise<void> {
 
 /** A follower forwards renewals to the leader on a connection of its own, so writes can work while renewals fail. */
 async function assertRenewsThrough(site: Site, follower: string): Promise<void> {
-  const lease = (await site.ctl(follower, "lease grant 6")).split(" ")[1]!;
+  const grant = async (ttl: number) => (await site.ctl(follower, `lease grant ${ttl}`)).split(" ")[1]!;
+
+  // Just after a move, etcd's follower often needs longer for a renewal than the 3 s that etcdctl waits. etclite gets no such allowance.
+  if (!site.isEtclite) {
+    const probe = await grant(600);
+    const renews = async () => (await site.ctl(follower, `lease keep-alive --once ${probe}`)) !== "";
+    await until(`${follower} renews a lease`, renews, 40_000);
+  }
+
+  const lease = await grant(6);
   await site.ctl(follower, `put service up --lease=${lease}`);
 
   const endpoint = `--endpoints=${await site.engine.addressOf(follower)}:2379`;
