@@ -5,13 +5,17 @@ import { decodeLeaseRow, leaseIdOfRowKey } from "../../codec/lease-row.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { noLease, type Revision } from "../../lib/ids.ts";
-import type { Version } from "../../storage/backend/backend.ts";
+import { messageOf } from "../../lib/caught.ts";
+import { type ClusterId, noLease, noMember, type Revision } from "../../lib/ids.ts";
+import type { BinaryKey, Version } from "../../storage/backend/backend.ts";
 import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import type { Row } from "../../storage/bbolt/database-source.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
-import { authBuckets, authRevisionKey } from "../auth/auth-state.ts";
+import { AuthState, authBuckets } from "../auth/auth-state.ts";
 import { leaseBucket } from "../lease/lessor.ts";
+import { Cluster, membershipBuckets } from "../membership/cluster.ts";
+import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
+import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
 import { decodeRevisionKey, type RevisionKey } from "./revision-key.ts";
 
 /** The store keeps sub-revisions in 32 bits. */
@@ -77,20 +81,36 @@ function nameOf({ main, sub }: RevisionKey): string {
 }
 
 /**
- * Validates lease rows and the auth revision, because an invalid one would make the server fail at startup.
+ * Parses a row of any bucket but "key" as the server does at startup, where an invalid row would stop it.
  * @throws BboltCorruptError
  */
 export function checkPlainRow(file: DatabaseFile, page: number, bucket: string, { key, value }: Row): void {
-  if (bucket === authBuckets.auth && toBinaryKey(key) === authRevisionKey && value.length !== 8)
-    file.fail(page, `auth revision has ${value.length} bytes, expected 8`);
-  if (bucket !== leaseBucket) return;
   try {
-    leaseIdOfRowKey(toBinaryKey(key));
-    decodeLeaseRow(value);
+    parsePlainRow(bucket, toBinaryKey(key), value);
   } catch (error) {
-    if (error instanceof DecodeError) file.fail(page, `cannot decode lease: ${error.message}`);
-    throw error;
+    file.fail(page, `cannot decode a row of bucket ${bucket}: ${messageOf(error)}`);
   }
+}
+
+function parsePlainRow(bucket: string, key: BinaryKey, value: Uint8Array): void {
+  if (bucket === leaseBucket) {
+    leaseIdOfRowKey(key);
+    decodeLeaseRow(value);
+    return;
+  }
+  if (bucket === metaBucket && key === confStateKey) confStateFromJson(value);
+
+  // The other parsers take whole buckets. They get a store that has only this row.
+  const rowsOf = (name: string) => new Map(name === bucket ? [[key, value]] : []);
+  const { members, removed, cluster } = membershipBuckets;
+  new Cluster(0n as ClusterId, noMember, 0).load(
+    rowsOf(members),
+    rowsOf(removed),
+    rowsOf(cluster),
+    undefined,
+  );
+  new Alarms().load(rowsOf(alarmBucket));
+  new AuthState().load(rowsOf(authBuckets.auth), rowsOf(authBuckets.users), rowsOf(authBuckets.roles));
 }
 
 /**

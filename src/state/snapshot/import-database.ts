@@ -7,6 +7,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import { type RaftIndex, type Revision, type Term, termAfterJump } from "../../lib/ids.ts";
 import type { Backend, MetaChange, SealedMemtable, Version } from "../../storage/backend/backend.ts";
 import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import type { Row } from "../../storage/bbolt/database-source.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { isFirstRevision } from "../auth/auth-state.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
@@ -115,11 +116,18 @@ async function importRows(
   writer: BatchWriter,
   options: ImportOptions,
 ): Promise<void> {
+  // A row that `options.rows` replaces may be invalid.
+  const check = (page: number, row: Row) => {
+    const key = toBinaryKey(row.key);
+    const isReplaced = options.rows?.some((other) => other.bucket === bucket && other.key === key);
+    if (!isReplaced) checkPlainRow(file, page, bucket, row);
+  };
+
   for await (const { page, rows } of readLeaves(file, root)) {
     for (const { key, value, isBucket } of rows) {
       if (isBucket) file.fail(page, `unexpected nested bucket in bucket ${bucket}`);
       if (bucket === metaBucket && isPositionKey(key)) continue;
-      checkPlainRow(file, page, bucket, { key, value });
+      check(page, { key, value });
       // Copy the value: a view would make an in-memory store retain the entire page.
       const change = { bucket, key: toBinaryKey(key), value: valueInCopy(bucket, value.slice(), options) };
       // A member that never imported a snapshot has no such row, and Hash must be equal on both.

@@ -11,11 +11,12 @@ import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts
 import { checkFile } from "../../storage/bbolt/check-file.ts";
 import { BboltCorruptError } from "../../storage/bbolt/format.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { storedConfState } from "../membership/conf-state-row.ts";
 import { MvccStore } from "../mvcc/store.ts";
-import { allBuckets, plainBuckets } from "./etcd-buckets.ts";
+import { allBuckets, memberBuckets, plainBuckets } from "./etcd-buckets.ts";
 import { importDatabase } from "./import-database.ts";
 import type { LeaseTimesOption } from "./lease-times.ts";
-import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
+import { openBytes, snapshotOf, snapshotWithRow } from "./testing/snapshot-file.ts";
 
 const latin1 = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
 
@@ -271,6 +272,32 @@ describe("importing", () => {
       });
     });
   }
+
+  for (const [bucket, key, value] of [
+    ["alarm", "\x08", ""],
+    ["auth", "authRevision", "1"],
+    ["authRoles", "reader", "\x0a\x06r"],
+    ["authUsers", "alice", "\x0a\x05a"],
+    ["cluster", "downgrade", "{"],
+    ["lease", "1", ""],
+    ["members", "name", "{}"],
+    ["members_removed", "name", "removed"],
+    ["meta", "confState", "{"],
+  ] as const) {
+    it(`rejects a row of bucket ${bucket} that would stop the server at startup`, async () => {
+      const importing = importInto(snapshotWithRow(bucket, key, value), {});
+      await assert.rejects(importing, BboltCorruptError);
+      await assert.rejects(importing, new RegExp(`cannot decode a row of bucket ${bucket}: `));
+    });
+  }
+
+  it("accepts an invalid row that the import replaces or skips", async () => {
+    const rows = [{ bucket: "meta", key: "confState", value: Buffer.from("{}") }];
+    const { backend } = await importInto(snapshotWithRow("meta", "confState", "{"), { rows });
+    assert.deepEqual(storedConfState(backend)?.voters, []);
+
+    await importInto(snapshotWithRow("members", "name", "{}"), { skipBuckets: memberBuckets });
+  });
 
   it("rejects a file from a newer etcd", async () => {
     const source = new MemoryBackend();
