@@ -94,12 +94,17 @@ export async function open(): Promise<Target> {
   };
 }
 
+/** The errors with which a verification reports a bad backup. */
+const isVerdict = /files are corrupt or unreadable$|^files are missing$|is encrypted with key/;
+
 /** Resolves to false if the restore is rejected with an explanation. */
 async function restore(files: ReadonlyMap<string, Uint8Array>): Promise<boolean> {
   const target = new MemoryTarget();
   for (const [name, bytes] of files) target.files.set(name, bytes);
   const catalog = await readCatalog(target);
-  await verifyBackup(target, catalog, () => {});
+  await verifyBackup(target, catalog, () => {}).catch((error: Error) => {
+    if (!isVerdict.test(error.message)) throw error;
+  });
   const plan = catchExpected([NoRecoveryPointError], () => planRestore(catalog.histories, {}));
   if (plan === undefined) return false;
   const snapshot = plan.snapshots[0]!;
