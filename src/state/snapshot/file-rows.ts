@@ -115,7 +115,7 @@ function parsePlainRow(bucket: string, key: BinaryKey, value: Uint8Array): void 
 
 /**
  * Finds `key` with a linear scan, so use it only for small buckets.
- * @throws BboltCorruptError
+ * @throws BboltCorruptError if the file is corrupt, or the row fails `checkPlainRow`.
  */
 export async function readFileRow(
   file: DatabaseFile,
@@ -124,9 +124,11 @@ export async function readFileRow(
 ): Promise<Uint8Array | undefined> {
   const root = (await readBuckets(file)).get(bucket);
   if (root === undefined) return undefined;
-  for await (const { rows } of readLeaves(file, root)) {
+  for await (const { page, rows } of readLeaves(file, root)) {
     const found = rows.find((row) => toBinaryKey(row.key) === key);
-    if (found) return found.value.slice();
+    if (found === undefined) continue;
+    checkPlainRow(file, page, bucket, found);
+    return found.value.slice();
   }
   return undefined;
 }

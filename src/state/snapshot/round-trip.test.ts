@@ -14,6 +14,7 @@ import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { storedConfState } from "../membership/conf-state-row.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { allBuckets, memberBuckets, plainBuckets } from "./etcd-buckets.ts";
+import { readFileRow } from "./file-rows.ts";
 import { importDatabase } from "./import-database.ts";
 import type { LeaseTimesOption } from "./lease-times.ts";
 import { openBytes, snapshotOf, snapshotWithRow } from "./testing/snapshot-file.ts";
@@ -290,6 +291,11 @@ describe("importing", () => {
       await assert.rejects(importing, new RegExp(`cannot decode a row of bucket ${bucket}: `));
     });
   }
+
+  it("rejects an invalid row that is read before the import", async () => {
+    const file = await openBytes(snapshotWithRow("meta", "confState", "{"));
+    await assert.rejects(readFileRow(file, "meta", "confState"), /cannot decode a row of bucket meta: /);
+  });
 
   it("accepts an invalid row that the import replaces or skips", async () => {
     const rows = [{ bucket: "meta", key: "confState", value: Buffer.from("{}") }];
