@@ -23,14 +23,15 @@ const { options, binary, dir } = setUpSuite(
     only: { type: "string", default: names.join() },
     clients: { type: "string", default: libraryNames.join() },
     rounds: { type: "string", default: "6" },
-    parallel: { type: "string", default: String(availableParallelism()) },
+    // A fault runs on etcd and on etclite at once, and each cluster with its clients can occupy a CPU.
+    parallel: { type: "string", default: String(Math.ceil(availableParallelism() / 2)) },
     cycles: { type: "string", default: "3" },
     seed: { type: "string" },
   },
   `  --only LIST     any of ${names.join()}
   --clients LIST  any of ${libraryNames.join()}
   --rounds N      the number of rounds after which a worse median fails (default: 6)
-  --parallel N    the number of faults that run at the same time (default: one per CPU)
+  --parallel N    the number of faults that run at the same time (default: one per two CPUs)
   --cycles N      how often churn goes through the sick states, in about a minute each (default: 3)
   --seed N        selects churn's victims and durations`,
 );
