@@ -4,7 +4,14 @@
  */
 import { goQuote } from "../../lib/go-quote.ts";
 import { editDistance } from "../../lib/near-miss.ts";
-import { describeFlags, type Flag, FlagError, type FlagValues, parseArgv } from "./flags.ts";
+import {
+  describeFlags,
+  type Flag,
+  FlagError,
+  type FlagValues,
+  parseArgv,
+  UnknownFlagError,
+} from "./flags.ts";
 
 /** A command's standard output and standard error. */
 export interface CommandOutput {
@@ -30,7 +37,7 @@ export interface Command {
   /** Flags that all subcommands inherit. */
   readonly persistentFlags?: readonly Flag[];
   readonly commands?: readonly Command[];
-  /** For each subcommand that no longer exists, the command line that replaces it. */
+  /** For each subcommand or `--flag` that no longer exists, what replaces it. */
   readonly replacements?: Readonly<Record<string, string>>;
   /** Resolves to the exit code. */
   readonly run?: (call: CommandCall) => Promise<number>;
@@ -86,10 +93,7 @@ export async function runCommand(
   const unknown = unknownCommandOf(path, positional(rest, known), parsed);
   if (unknown !== undefined) return rejectUnknown(path, unknown, output, style);
 
-  if (parsed instanceof FlagError) {
-    const hint = style.isNative && parsed.hint ? `; ${parsed.hint}` : "";
-    return reject(parsed.message + hint, path, output, style);
-  }
+  if (parsed instanceof FlagError) return reject(describeError(parsed, command, style), path, output, style);
 
   const { values, args } = parsed;
   if (values.bool("help") || command.run === undefined) {
@@ -112,6 +116,13 @@ function tryParse(argv: readonly string[], flags: readonly Flag[]): Parsed {
     if (error instanceof FlagError) return error;
     throw error;
   }
+}
+
+/** Returns pflag's message, followed by the flag's replacement or by the hint. */
+function describeError(error: FlagError, command: Command, { isNative }: CommandStyle): string {
+  const replacement = error instanceof UnknownFlagError ? replacementOf(error.flag, command) : undefined;
+  const hint = isNative && error.hint ? `; ${error.hint}` : "";
+  return error.message + (replacement ?? hint);
 }
 
 /** Returns the argument that should have named a subcommand of `path`. `words` are the arguments other than flags. */
@@ -197,10 +208,15 @@ function rejectUnknown(
   return 1;
 }
 
+/** Returns the end of the error for a subcommand or flag that has been replaced, and undefined for any other `arg`. */
+function replacementOf(arg: string, { replacements = {} }: Command): string | undefined {
+  return Object.hasOwn(replacements, arg) ? `: use ${goQuote(replacements[arg]!)} instead` : undefined;
+}
+
 /** Returns the end of the error for the unknown subcommand `arg`, which may be empty. */
 function adviceFor(arg: string, parent: Command): string {
-  const { replacements = {} } = parent;
-  if (Object.hasOwn(replacements, arg)) return `: use ${goQuote(replacements[arg]!)} instead`;
+  const replacement = replacementOf(arg, parent);
+  if (replacement !== undefined) return replacement;
 
   const near = suggestCommands(arg, parent);
   if (near.length === 0) return "";
