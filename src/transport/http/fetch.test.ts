@@ -77,18 +77,6 @@ const handler = standardHandler(async (request, peer) => {
       return new Response(null, { status: 204 });
     case "/throw":
       throw new Error("a bug");
-    case "/broken":
-      return new Response(
-        new ReadableStream<Uint8Array>({
-          start(controller) {
-            controller.enqueue(Buffer.from("partial"));
-          },
-          async pull(controller) {
-            await new Promise((resolve) => setTimeout(resolve, 10));
-            controller.error(new Error("broke"));
-          },
-        }),
-      );
     case "/cookies": {
       const headers = new Headers();
       headers.append("set-cookie", "a=1");
@@ -305,9 +293,16 @@ describe("fetch over HTTP/2", () => {
   });
 
   it("resets the stream when the response body fails", async () => {
-    const server = await TestServer.start({ fetch: handler });
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const body = writable.getWriter();
+    const server = await TestServer.start({ fetch: standardHandler(() => new Response(readable)) });
     const client = await RawClient.open(server.port);
-    client.headers(1, requestFields("GET", "/broken"), true);
+    client.headers(1, requestFields("GET", "/"), true);
+
+    await body.write(Buffer.from("partial"));
+    await client.until("the start of the body", () => client.bodyOf(1).length > 0 || undefined);
+    await body.abort(new Error("broke"));
+
     assert.equal(await client.resetCode(1), 2);
     assert.equal(client.bodyOf(1).toString(), "partial");
     assert.equal(server.internalErrors.length, 1);
