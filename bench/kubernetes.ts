@@ -2,13 +2,13 @@
 import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../src/lib/testing/eventually.ts";
 import { startControllers } from "../test/compat/kubernetes/controllers.ts";
 import type { KubeClient } from "../test/compat/kubernetes/kube-client.ts";
 import { metric } from "../test/compat/kubernetes/metrics.ts";
 import { type ApiServer, kubeBinaries, type Member, World } from "../test/compat/kubernetes/world.ts";
 import type { Daemon } from "../test/framework/daemon.ts";
 import { mustExec } from "../test/framework/exec.ts";
-import { eventually } from "../test/framework/report.ts";
 import { type Column, compare, describeSettings } from "./comparison.ts";
 import { type Context, extraFlagsOf, mebibytes, orderForRound, type Subject, sleep } from "./context.ts";
 import { shapes } from "./deployment.ts";

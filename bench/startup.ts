@@ -2,8 +2,8 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { KV } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../src/lib/testing/eventually.ts";
 import { GrpcClient } from "../test/framework/grpc-client.ts";
-import { eventually } from "../test/framework/report.ts";
 import { ServerProcess } from "../test/framework/server-process.ts";
 import { bytesOf, TestClient } from "../test/framework/test-client.ts";
 import { type Context, orderForRound, type Subject, threadCpuMs } from "./context.ts";

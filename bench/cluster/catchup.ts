@@ -1,9 +1,9 @@
 /** Measures put latency at the leader while a member that missed many puts catches up from a snapshot. */
 
+import { eventually } from "../../src/lib/testing/eventually.ts";
 import type { Cluster } from "../../test/framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../test/framework/cluster/member.ts";
 import { mustExec } from "../../test/framework/exec.ts";
-import { eventually } from "../../test/framework/report.ts";
 import { buildGoBinary } from "../../test/framework/tools.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { PacedPuts, quantile } from "./paced-puts.ts";

@@ -3,10 +3,10 @@ import { describe, it } from "node:test";
 import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import { errors } from "../codec/errors/table.ts";
 import { decode, encode } from "../codec/messages.ts";
+import { eventually } from "../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { testCertificates } from "../transport/testing/certificates.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
-import { waitFor } from "../transport/testing/wait-for.ts";
 import { Client, type ClientOptions } from "./client.ts";
 import { put, range } from "./methods/kv.ts";
 import { snapshot } from "./methods/maintenance.ts";
@@ -257,7 +257,7 @@ describe("Client", () => {
           },
         },
         async (client) => {
-          await waitFor("a connection error", () => client.channel.connectError !== undefined);
+          await eventually("a connection error", () => client.channel.connectError !== undefined);
           await assert.rejects(client.unary(put, { key }, { timeoutMs: 300 }), {
             message: "context deadline exceeded",
           });
@@ -265,7 +265,7 @@ describe("Client", () => {
         },
       );
       await withClient({ endpoints }, async (client) => {
-        await waitFor("a connection error", () => client.channel.connectError !== undefined);
+        await eventually("a connection error", () => client.channel.connectError !== undefined);
         await assert.rejects(client.unary(range, { key }, { timeoutMs: 300 }), {
           message: "context deadline exceeded",
         });

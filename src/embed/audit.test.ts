@@ -7,6 +7,7 @@ import { errors } from "../codec/errors/table.ts";
 import { ConfigError } from "../config/config.ts";
 import { loadValid } from "../config/testing/load.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { eventually } from "../lib/testing/eventually.ts";
 import { denialPathOf, openAudit } from "./audit.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-audit-"));
@@ -58,7 +59,7 @@ describe("the file of --audit-log", () => {
     }
     await close();
     const files = () => readdirSync(dir).filter((name) => !name.includes("denied"));
-    while (files().length > 3) await new Promise((resolve) => setTimeout(resolve, 10));
+    await eventually("the oldest files are deleted", () => files().length <= 3);
     assert.equal(files().length, 3);
     assert.ok(statSync(path).size <= 1024 * 1024);
   });

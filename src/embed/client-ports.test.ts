@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { httpGet } from "../../test/framework/http.ts";
-import { until } from "../../test/framework/report.ts";
+import { despiteErrors, eventually } from "../lib/testing/eventually.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { ClientPorts } from "./client-ports.ts";
@@ -14,14 +14,14 @@ it("reopens the port that the system had chosen, unless it has been stopped", as
   const port = ports.numbers[0]!;
 
   ports.setAbsence("disk-full");
-  await until("it has closed", () => !ports.isOpen);
+  await eventually("it has closed", () => !ports.isOpen, despiteErrors);
   await assert.rejects(httpGet(port, "/"));
 
   ports.setAbsence(undefined);
-  await until("it serves again", async () => (await httpGet(port, "/")).status === 200);
+  await eventually("it serves again", async () => (await httpGet(port, "/")).status === 200, despiteErrors);
 
   ports.setAbsence("disk-full");
-  await until("it has closed again", () => !ports.isOpen);
+  await eventually("it has closed again", () => !ports.isOpen, despiteErrors);
   ports.setAbsence(undefined);
   await ports.stop(0);
   assert.equal(ports.isOpen, false);

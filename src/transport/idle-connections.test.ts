@@ -7,13 +7,13 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { connect as tlsConnect } from "node:tls";
+import { eventually } from "../lib/testing/eventually.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "./admission/admission.ts";
 import type { RpcServerOptions } from "./rpc-server.ts";
 import { testCertificates } from "./testing/certificates.ts";
 import { FakeTimerHost } from "./testing/fake-timer-host.ts";
 import { RawClient } from "./testing/raw-client.ts";
 import { TestServer } from "./testing/test-server.ts";
-import { waitFor } from "./testing/wait-for.ts";
 import { assertServes } from "./testing/with-client.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
@@ -99,13 +99,13 @@ describe("an idle client", () => {
     await client.sync();
     client.socket.pause();
     client.unary(1, "/test.Echo/Blob", Buffer.from("50000000"));
-    await waitFor("the response to be queued", () => server.server.sendBudget.usedBytes > 0);
+    await eventually("the response to be queued", () => server.server.sendBudget.usedBytes > 0);
     await sleep();
     client.socket.resume();
     assert.equal((await client.response(1)).body.length, 50_000_005);
     // Runtimes do not report when a small remainder leaves the socket. The server recounts on its next write.
     await client.sync();
-    await waitFor("the send budget to be released", () => server.server.sendBudget.usedBytes === 0);
+    await eventually("the send budget to be released", () => server.server.sendBudget.usedBytes === 0);
     client.destroy();
     await server.stop();
   });
@@ -124,7 +124,7 @@ describe("clients that do not read", () => {
     const { sendBudget } = server.server;
     /** Advances the clock until `condition` holds. */
     const advanceUntil = (what: string, condition: () => boolean) =>
-      waitFor(what, () => {
+      eventually(what, () => {
         host.advanceTo(host.nowMs + stallTimeoutMs);
         return condition();
       });
@@ -141,7 +141,7 @@ describe("clients that do not read", () => {
       client.socket.pause();
       const before = sendBudget.usedBytes;
       client.unary(1, "/test.Echo/Blob", Buffer.from(`${bodyBytes}`));
-      await waitFor("the response to be queued", () => sendBudget.usedBytes > before + bodyBytes / 2);
+      await eventually("the response to be queued", () => sendBudget.usedBytes > before + bodyBytes / 2);
       clients.push(client);
     }
     await advanceUntil("two responses to be dropped", () => sendBudget.usedBytes < bodyBytes + 1_000_000);
@@ -171,7 +171,7 @@ describe("clients that do not read", () => {
       socket.on("error", () => {});
       const before = sendBudget.usedBytes;
       socket.write(request);
-      await waitFor("the response to be queued", () => sendBudget.usedBytes > before);
+      await eventually("the response to be queued", () => sendBudget.usedBytes > before);
       sockets.push(socket);
     }
     await advanceUntil("connections to close", () => server.server.counters.openHttp1Connections === 1);
@@ -208,7 +208,7 @@ describe("admission", () => {
     const idle = await RawClient.open(first.port);
     await assertServes(idle, 1);
     const silent = await RawClient.plain(second.port);
-    await waitFor("the silent connection", () => second.server.undecidedConnections === 1);
+    await eventually("the silent connection", () => second.server.undecidedConnections === 1);
     const newClient = await RawClient.open(first.port);
     await silent.closed();
     newClient.unary(1, "/test.Echo/Hang", Buffer.alloc(0));

@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { freePort } from "../../test/framework/ports.ts";
+import { eventually } from "../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler } from "./grpc.ts";
 import { maxStreamId } from "./http2/protocol.ts";
 import { grpcMessages, RawClient } from "./testing/raw-client.ts";
 import { TestServer, testRoutes } from "./testing/test-server.ts";
-import { waitFor } from "./testing/wait-for.ts";
 import { unaryPath } from "./testing/with-client.ts";
 
 it("holds early connections until servesFrom resolves", async () => {
@@ -60,7 +60,7 @@ describe("shutdown", () => {
     const idle = await RawClient.open(server.port);
     await idle.sync();
     client.unary(1, "/test.Echo/Held", Buffer.alloc(0));
-    await waitFor("the call", () => calls.length === 1);
+    await eventually("the call", () => calls.length === 1);
     const stopped = server.server.shutdown(3_000);
     assert.equal((await client.goaway()).lastStreamId, maxStreamId);
     const ping = await client.until("a ping", () =>
@@ -104,7 +104,7 @@ describe("shutdown", () => {
       seen += chunk;
     });
     busy.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await waitFor("both", () => finish !== undefined && server.server.counters.openHttp1Connections === 2);
+    await eventually("both", () => finish !== undefined && server.server.counters.openHttp1Connections === 2);
     const stopped = server.server.shutdown(3_000);
     await new Promise((resolve) => idle.on("close", resolve));
     const isClosed = once(busy, "close");
@@ -141,7 +141,7 @@ describe("shutdown", () => {
     const stopped = server.server.shutdown(50).then(() => {
       isStopped = true;
     });
-    await waitFor("shutdown to complete", () => isStopped);
+    await eventually("shutdown to complete", () => isStopped);
     await stopped;
     await client.closed();
   });

@@ -13,10 +13,10 @@ import {
 } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import pg from "pg";
+import { eventually } from "../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../src/transport/testing/test-ca.ts";
 import { mustExec } from "./exec.ts";
 import { freePort } from "./ports.ts";
-import { eventually } from "./report.ts";
 import { scratchDir } from "./scratch.ts";
 
 /** The ordinary role that tests use, and the database that it owns. The superuser is `postgres`. */

@@ -100,50 +100,6 @@ export async function withTimeout<T>(promise: Promise<T>, timeoutMs: number, wha
   }
 }
 
-/**
- * Polls every `intervalMs` (default 10) until `condition` is true.
- * @throws Error after `timeoutMs` (default 60 s).
- */
-export async function eventually(
-  what: string,
-  condition: () => boolean | Promise<boolean>,
-  options: { readonly timeoutMs?: number; readonly intervalMs?: number } = {},
-): Promise<void> {
-  const deadline = performance.now() + (options.timeoutMs ?? 60_000);
-  while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, options.intervalMs ?? 10));
-  }
-}
-
-/** Polls until `condition` is true. Unlike in `eventually`, an exception counts as false. */
-export async function until(
-  what: string,
-  condition: () => Promise<boolean> | boolean,
-  timeoutMs = 90_000,
-): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  let last: unknown;
-  // Frequent polls take CPU time away from the servers.
-  for (let delayMs = 20; ; delayMs = Math.min(delayMs + 10, 150)) {
-    try {
-      if (await condition()) return;
-    } catch (error) {
-      last = error;
-    }
-    if (performance.now() > endMs)
-      throw new Error(`timed out waiting until ${what}${last ? `: ${last}` : ""}`);
-    await new Promise((resolve) => setTimeout(resolve, delayMs));
-  }
-}
-
-/** Retries `attempt` until it succeeds. Rejects with the last error after one minute. */
-export async function retryUntilSuccess<T>(what: string, attempt: () => Promise<T>): Promise<T> {
-  const results: T[] = [];
-  await until(what, async () => results.push(await attempt()) > 0, 60_000);
-  return results[0]!;
-}
-
 function indent(text: string): string {
   return text
     .split("\n")

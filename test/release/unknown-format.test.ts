@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { eventually } from "../framework/report.ts";
+import { eventually } from "../../src/lib/testing/eventually.ts";
 import { keysOf, Site, utl } from "../integration/recovery/site.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));

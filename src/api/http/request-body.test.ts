@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { Admission } from "../../transport/admission/admission.ts";
 import { MessageCharge } from "../../transport/admission/request-budget.ts";
 import { noConnection } from "../../transport/testing/no-connection.ts";
 import { grpcMessage } from "../../transport/testing/raw-client.ts";
 import { callHandler } from "../../transport/testing/standard-fetch.ts";
-import { waitFor } from "../../transport/testing/wait-for.ts";
 import { createHttpHandler } from "./app.ts";
 import { startTestApp, type TestApp, testHttpOptions } from "./testing/test-app.ts";
 
@@ -52,13 +52,13 @@ describe("a large request body", () => {
       const request = new Request(`http://localhost${path}`, init as RequestInit);
       const handler = createHttpHandler(testHttpOptions(app.routes));
       const responding = callHandler(handler, request, { address: "", secure: false, account });
-      await waitFor("the request to wait", () => account.next !== undefined);
+      await eventually("the request to wait", () => account.next !== undefined);
       assert.ok(sentBytes < valueBytes / 2, `${sentBytes} bytes`);
       other.release();
       const response = await responding;
       assert.equal(response.status, 200);
       assert.doesNotMatch(await response.text(), /grpc-status: [^0]/);
-      await waitFor("the budget to be free", () => budget.usedBytes === 0);
+      await eventually("the budget to be free", () => budget.usedBytes === 0);
     });
   }
 
@@ -79,7 +79,7 @@ describe("a large request body", () => {
       );
       void Promise.resolve(response).then(({ status }) => statuses.push(status));
     }
-    await waitFor("three to be rejected", () => statuses.length === 3);
+    await eventually("three to be rejected", () => statuses.length === 3);
     assert.deepEqual(new Set(statuses), new Set([429]));
     assert.equal(Math.floor(budget.heldBytes / 100_000), 7);
     for (const body of bodies) body.error(new Error("the client left"));

@@ -6,6 +6,7 @@ import { describe, it } from "node:test";
 import { encodeMessage } from "../../codec/raft-message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { defaultHttp1Limits } from "../../transport/http1/limits.ts";
 import {
   heartbeat,
@@ -13,7 +14,6 @@ import {
   snapshotMessage,
   startMembers,
   TestMember,
-  until,
   untilConnected,
 } from "./testing/test-member.ts";
 
@@ -72,7 +72,7 @@ describe("hostile requests", () => {
     const fill = async () => {
       const stalled = `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nx`;
       const flood = Array.from({ length: 40 }, (_, index) => raw(a, index % 4 === 0 ? "" : stalled));
-      await until("the excess is closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 12);
+      await eventually("the excess is closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 12);
       return flood;
     };
     const first = await fill();
@@ -81,7 +81,7 @@ describe("hostile requests", () => {
     await untilConnected([a, b]);
     const second = await fill();
     a.transport.send([heartbeat(a, b)]);
-    await until("the heartbeat arrives", () => b.received.length === 1);
+    await eventually("the heartbeat arrives", () => b.received.length === 1);
     assert.equal(a.logged(/lost TCP streaming connection.*stream-writer-type/), undefined);
     for (const { socket } of [...first, ...second]) socket.destroy();
     await Promise.all([a.stop(), b.stop()]);
@@ -98,11 +98,11 @@ describe("hostile requests", () => {
       raw(a, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
       raw(a, new Uint8Array(9_000).fill(0xee)),
     ];
-    await until("all are closed", () => responses.every(({ isClosed }) => isClosed));
+    await eventually("all are closed", () => responses.every(({ isClosed }) => isClosed));
     for (const { text } of responses.slice(0, 2)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
     assert.match(responses[2]!.text, /^HTTP\/1\.1 431 |^$/);
     a.transport.send([heartbeat(a, b, 5)]);
-    await until("the members still exchange messages", () => b.received.length === 1);
+    await eventually("the members still exchange messages", () => b.received.length === 1);
     await Promise.all(members.map((member) => member.stop()));
   });
 
@@ -117,7 +117,7 @@ describe("hostile requests", () => {
     b.transport.add(peerOf(a));
     await untilConnected([a, b]);
     const flood = Array.from({ length: 30 }, () => raw(a, `GET / HTTP/1.1\r\nA: ${"a".repeat(15_000)}`));
-    await until("most are closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 6);
+    await eventually("most are closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 6);
     assert.ok(a.logged(/closed connection on peer endpoint/));
     assert.equal(a.logged(/lost TCP streaming connection/), undefined);
     for (const { socket } of flood) socket.destroy();
@@ -133,8 +133,8 @@ describe("hostile requests", () => {
       raw(a, `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nabc`),
       raw(a, `POST /raft/snapshot HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`),
     ];
-    await until("all are closed", () => responses.every(({ isClosed }) => isClosed));
-    await until("no connection is left", () => a.server.openConnections === 0);
+    await eventually("all are closed", () => responses.every(({ isClosed }) => isClosed));
+    await eventually("no connection is left", () => a.server.openConnections === 0);
     assert.equal(a.received.length, 0);
     await a.stop();
   });
@@ -143,10 +143,10 @@ describe("hostile requests", () => {
     const a = await TestMember.start({ id: 1 });
     const head = `HTTP/1.1\r\n${identity}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n`;
     const [accepted, rejected] = [raw(a, `POST /raft ${head}`), raw(a, `PUT /raft ${head}`)];
-    await until("both have a response", () => accepted.text !== "" && rejected.text !== "");
+    await eventually("both have a response", () => accepted.text !== "" && rejected.text !== "");
     assert.equal(accepted.text, "HTTP/1.1 100 Continue\r\n\r\n");
     assert.match(rejected.text, /^HTTP\/1\.1 405 [\s\S]*connection: close/);
-    await until("it is closed", () => rejected.isClosed);
+    await eventually("it is closed", () => rejected.isClosed);
     accepted.socket.destroy();
     await a.stop();
   });
@@ -156,14 +156,14 @@ describe("hostile requests", () => {
     const b = await TestMember.start({ id: 2 });
     a.transport.add(peerOf(b));
     const response = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
-    await until("the stream is open", () => response.text.includes("200 OK"));
+    await eventually("the stream is open", () => response.text.includes("200 OK"));
     response.socket.pause();
     const context = new Uint8Array(1_000_000);
     a.transport.send(Array.from({ length: 16 }, () => ({ ...heartbeat(a, b), context })));
     const probe = raw(a, `GET /raft/probing HTTP/1.1\r\n${identity}Connection: close\r\n\r\n`);
-    await until("another request is served", () => probe.isClosed);
+    await eventually("another request is served", () => probe.isClosed);
     response.socket.resume();
-    await until("all of it arrives", () => response.text.length > 16_000_000 || response.isClosed);
+    await eventually("all of it arrives", () => response.text.length > 16_000_000 || response.isClosed);
     assert.equal(response.isClosed, false);
     response.socket.destroy();
     await Promise.all([a.stop(), b.stop()]);
@@ -183,12 +183,12 @@ describe("hostile requests", () => {
         chunk(new Uint8Array(2_000_000)),
       ]),
     );
-    await until(
+    await eventually(
       "the snapshot is being received",
       () => a.logged(/receiving database snapshot/) !== undefined,
     );
     response.socket.destroy();
-    await until(
+    await eventually(
       "the snapshot is abandoned",
       () => a.logged(/failed to save incoming database snapshot/) !== undefined,
     );
@@ -212,7 +212,7 @@ describe("hostile requests", () => {
         Buffer.from(`0\r\nX-Etclite-Snapshot-Sha256: ${"0".repeat(64)}\r\n\r\n`),
       ]),
     );
-    await until("the response arrives", () => response.text !== "");
+    await eventually("the response arrives", () => response.text !== "");
     assert.match(response.text, /^HTTP\/1\.1 500 [\s\S]*snapshot digest mismatch/);
     assert.deepEqual([a.received, a.snapshots.size, a.disk.paths()], [[], 0, []]);
     await Promise.all([a.stop(), b.stop()]);
@@ -223,9 +223,9 @@ describe("hostile requests", () => {
     const b = await TestMember.start({ id: 2 });
     a.transport.add(peerOf(b));
     const response = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
-    await until("the stream is open", () => response.text.includes("200 OK"));
+    await eventually("the stream is open", () => response.text.includes("200 OK"));
     response.socket.write("GET / HTTP/1.1\r\n\r\n");
-    await until("it is closed", () => response.isClosed);
+    await eventually("it is closed", () => response.isClosed);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -238,7 +238,7 @@ describe("hostile requests", () => {
       const head = `POST /raft HTTP/1.1\r\n${from}X-PeerURLs: http://127.0.0.1:1\r\nContent-Length: ${body.length}\r\n\r\n`;
       raw(a, Buffer.concat([Buffer.from(head), body]));
     }
-    await until("all messages arrive", () => a.received.length === 50);
+    await eventually("all messages arrive", () => a.received.length === 50);
     assert.equal(a.log.filter(({ message }) => message === "added new remote peer").length, 5);
     assert.equal((a.metrics.expose().match(/^etcd_network_peer_received_bytes_total/gm) ?? []).length, 6);
     await Promise.all([a.stop(), b.stop()]);
@@ -254,7 +254,7 @@ describe("hostile streams", () => {
       socket.write(bytes);
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until(
+    await eventually(
       "the stream is closed",
       () => a.logged(/lost TCP streaming connection with remote peer/) !== undefined,
     );
@@ -297,7 +297,7 @@ describe("hostile streams", () => {
       sockets.push(socket);
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until("both streams are open", () => sockets.length === 2);
+    await eventually("both streams are open", () => sockets.length === 2);
     const before = process.memoryUsage().rss;
     for (let i = 0; i < 500; i++) {
       for (const socket of sockets) socket.write(chunk(new Uint8Array([2])));
@@ -323,7 +323,7 @@ describe("hostile streams", () => {
       });
       a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
       const failed = /lost TCP streaming|peer deactivated again|unsupported/;
-      await until(
+      await eventually(
         `seed ${seed} is done`,
         () => a.log.filter((line) => failed.test(line.message)).length >= 2,
       );
@@ -340,7 +340,7 @@ describe("hostile streams", () => {
       socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi");
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until("the peer is redialed", () => dials > 4);
+    await eventually("the peer is redialed", () => dials > 4);
     assert.equal(a.transport.activePeers, 0);
     assert.equal(a.logged(/established TCP/), undefined);
     await a.stop();

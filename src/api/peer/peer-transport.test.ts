@@ -10,6 +10,7 @@ import { concatBytes } from "../../lib/bytes.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { testCertificates as certificates } from "../../transport/testing/certificates.ts";
 import {
   append,
@@ -19,7 +20,6 @@ import {
   snapshotMessage,
   startMembers,
   TestMember,
-  until,
   untilConnected,
 } from "./testing/test-member.ts";
 
@@ -38,13 +38,13 @@ describe("members", () => {
       heartbeat(a, c, 8),
       append(a, b, 4, 2, 10),
     ]);
-    await until("b has received its messages", () => b.received.length === 3);
-    await until("c has received its message", () => c.received.length === 1);
+    await eventually("b has received its messages", () => b.received.length === 3);
+    await eventually("c has received its message", () => c.received.length === 1);
     const appends = b.received.filter(({ type }) => type === MessageType.app);
     assert.deepEqual(appends, [append(a, b, 1, 3, 100), append(a, b, 4, 2, 10)]);
     assert.deepEqual(c.received, [heartbeat(a, c, 8)]);
     b.transport.send([heartbeat(b, a, 9), heartbeat(b, c, 10)]);
-    await until(
+    await eventually(
       "a and c have received b's messages",
       () => a.received.length === 1 && c.received.length === 2,
     );
@@ -73,7 +73,7 @@ describe("members", () => {
       index += count;
       if (i % 50 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    await until("all messages arrive", () => b.received.length === 4_000);
+    await eventually("all messages arrive", () => b.received.length === 4_000);
     let next = 1;
     for (const message of b.received.filter(({ type }) => type === MessageType.app)) {
       assert.equal(message.index, next);
@@ -89,16 +89,16 @@ describe("members", () => {
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
     await b.stop();
-    await until("a has noticed", () => a.transport.activePeers === 0);
+    await eventually("a has noticed", () => a.transport.activePeers === 0);
     assert.ok(a.logged(/peer became inactive/));
     a.transport.send([heartbeat(a, b, 1)]);
-    await until("the loss is reported to a", () => a.unreachable.includes(b.id));
+    await eventually("the loss is reported to a", () => a.unreachable.includes(b.id));
     const again = await TestMember.start({ id: 2, port: b.port });
     introduce(again, [a]);
     await untilConnected([again], 2);
-    await until("a reaches it", () => a.transport.activePeers === 1);
+    await eventually("a reaches it", () => a.transport.activePeers === 1);
     a.transport.send([append(a, again, 1, 1, 10), heartbeat(a, again, 2)]);
-    await until("the restarted member receives messages", () => again.received.length === 2);
+    await eventually("the restarted member receives messages", () => again.received.length === 2);
     await stopAll([a, again]);
   });
 
@@ -122,7 +122,7 @@ describe("members", () => {
     const { port } = proxy.address() as AddressInfo;
     const a = await TestMember.start({ id: 1, dialTimeoutMs: 600_000 });
     a.transport.add({ id: b.id, peerUrls: [`http://127.0.0.1:${port}`] });
-    await until("both dials hang", () => between.length >= 2);
+    await eventually("both dials hang", () => between.length >= 2);
     isUp = true;
     introduce(b, [a]);
     await untilConnected([a, b], 2);
@@ -154,13 +154,13 @@ describe("members", () => {
     const replaceStreamsOf = async (member: TestMember) => {
       const before = count(member, "writer");
       member.transport.reconnect();
-      await until("the member has new streams", () => count(member, "writer") >= before + 2);
+      await eventually("the member has new streams", () => count(member, "writer") >= before + 2);
     };
 
     try {
       a.transport.add({ id: b.id, peerUrls: [`http://127.0.0.1:${port}`] });
       introduce(b, [a]);
-      await until("the streams are open", () => count(a, "reader") >= 2 && count(b, "reader") >= 2);
+      await eventually("the streams are open", () => count(a, "reader") >= 2 && count(b, "reader") >= 2);
 
       const release = Promise.withResolvers<void>();
       delay = release.promise;
@@ -170,7 +170,7 @@ describe("members", () => {
 
       // This timer fires after the one with which a would abort its dials.
       systemClock.after(2 * a.transport.limits.redialMinMs, release.resolve);
-      await until("the message arrives", () => a.received.length === 1);
+      await eventually("the message arrives", () => a.received.length === 1);
     } finally {
       await stopAll([a, b]);
       for (const socket of sockets) socket.destroy();
@@ -194,7 +194,7 @@ describe("members", () => {
       members[1 - at]!.transport.add({ id: members[at]!.id, peerUrls });
     }
     const isReading = (member: TestMember) => member.logged(/established TCP.*stream-reader-type/);
-    await until("both members read a stream", () => members.every(isReading), 10_000);
+    await eventually("both members read a stream", () => members.every(isReading), { timeoutMs: 10_000 });
     await stopAll(members);
     for (const proxy of proxies) proxy.close();
   });
@@ -205,7 +205,7 @@ describe("members", () => {
     // b does not know a, so it opens no stream and rejects a's.
     a.transport.add(peerOf(b));
     a.transport.send([heartbeat(a, b, 1), append(a, b, 1, 2, 10)]);
-    await until("both messages arrive", () => b.received.length === 2);
+    await eventually("both messages arrive", () => b.received.length === 2);
     assert.ok(b.logged(/failed to find remote peer in cluster/));
     await stopAll([a, b]);
   });
@@ -215,7 +215,7 @@ describe("members", () => {
     const b = await TestMember.start({ id: 2 });
     a.transport.add(peerOf(b));
     a.transport.send([append(a, b, 1, 1, 2_000_000), append(a, b, 2, 1, 10), append(a, b, 3, 0, 0)]);
-    await until("all messages arrive", () => b.received.length === 3);
+    await eventually("all messages arrive", () => b.received.length === 3);
     await stopAll([a, b]);
     assert.deepEqual(
       b.received.map(({ index }) => index),
@@ -229,10 +229,10 @@ describe("members", () => {
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
     a.transport.send([heartbeat(a, b)]);
-    await until("the heartbeat arrives", () => b.received.length === 1);
+    await eventually("the heartbeat arrives", () => b.received.length === 1);
     const afterHeartbeat = new Set(senders.splice(0));
     a.transport.send([append(a, b, 1, 1, 4_000_000)]);
-    await until("the append arrives", () => b.received.length === 2);
+    await eventually("the append arrives", () => b.received.length === 2);
     const afterAppend = new Set(senders.splice(0));
     await a.sendSnapshot(snapshotMessage(a, b, 42), [new Uint8Array(4_000_000)]);
     await stopAll(members);
@@ -248,10 +248,13 @@ describe("members", () => {
     const known = await TestMember.start({ id: 1, port, ...urls });
     known.transport.add(peerOf(b));
     known.transport.send([heartbeat(known, b, 1)]);
-    await until("b has it", () => b.received.length === 1);
-    await until("b has recorded the sender's URL", () => b.logged(/added new remote peer/) !== undefined);
+    await eventually("b has it", () => b.received.length === 1);
+    await eventually(
+      "b has recorded the sender's URL",
+      () => b.logged(/added new remote peer/) !== undefined,
+    );
     b.transport.send([heartbeat(b, known, 2)]);
-    await until("the reply arrives", () => known.received.length === 1);
+    await eventually("the reply arrives", () => known.received.length === 1);
     await stopAll([known, b]);
   });
 
@@ -264,7 +267,7 @@ describe("members", () => {
     b.transport.add(peerOf(a));
     await untilConnected([a, b]);
     a.transport.send([heartbeat(a, b)]);
-    await until("the message arrives", () => b.received.length === 1);
+    await eventually("the message arrives", () => b.received.length === 1);
     await stopAll([a, b]);
   });
 
@@ -277,9 +280,9 @@ describe("members", () => {
     introduce(moved, [a]);
     a.transport.add(peerOf(moved));
     await untilConnected([moved], 2);
-    await until("a reaches it", () => a.transport.activePeers === 1);
+    await eventually("a reaches it", () => a.transport.activePeers === 1);
     a.transport.send([heartbeat(a, moved)]);
-    await until("it gets messages", () => moved.received.length === 1);
+    await eventually("it gets messages", () => moved.received.length === 1);
     await stopAll([a, moved]);
   });
 
@@ -291,7 +294,7 @@ describe("members", () => {
     a.transport.add({ id: b.id, peerUrls: ["http://127.0.0.1:1"] });
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 5), []), false);
     b.transport.send([heartbeat(b, a, 9)]);
-    await until("a has received b's message", () => a.received.length === 1);
+    await eventually("a has received b's message", () => a.received.length === 1);
     assert.notEqual(a.transport.activeSinceMs(b.id), undefined);
     await stopAll(members);
   });
@@ -304,11 +307,11 @@ describe("members", () => {
       member.removed.add(c.id);
       member.transport.remove(c.id);
     }
-    await until("c is notified", () => c.localRemoved === 1);
+    await eventually("c is notified", () => c.localRemoved === 1);
     const before = a.received.length;
     c.transport.send([heartbeat(c, a, 1)]);
     a.transport.send([heartbeat(a, c, 1)]);
-    await until(
+    await eventually(
       "c's message is rejected",
       () => a.logged(/rejected Raft message from removed member/) !== undefined,
     );
@@ -325,10 +328,12 @@ describe("members", () => {
     b.transport.pauseAppends();
     for (let i = 0; i < 40; i++) a.transport.send([append(a, b, i + 1, 1, 1_000_000)]);
     a.transport.send([heartbeat(a, b, 1)]);
-    await until("the heartbeat arrives", () => b.received.some(({ type }) => type === MessageType.heartbeat));
+    await eventually("the heartbeat arrives", () =>
+      b.received.some(({ type }) => type === MessageType.heartbeat),
+    );
     assert.equal(b.received.length, 1);
     b.transport.resumeAppends();
-    await until("all appends arrive", () => b.received.length === 41);
+    await eventually("all appends arrive", () => b.received.length === 41);
     assert.deepEqual(a.unreachable, []);
     await stopAll(members);
   });
@@ -348,7 +353,7 @@ describe("members", () => {
     b.transport.resumeAppends();
     const probe = append(a, b, 1_000_000, 1, 10);
     const arrived = () => b.received.some(({ index }) => index === probe.index);
-    await until("a later append arrives", () => {
+    await eventually("a later append arrives", () => {
       if (!arrived()) a.transport.send([probe]);
       return arrived();
     });
@@ -363,11 +368,11 @@ describe("members", () => {
     await untilConnected(members);
     b.transport.pauseAppends();
     for (let i = 0; i < 60; i++) a.transport.send([append(a, b, i + 1, 1, 1_000_000)]);
-    await until(
+    await eventually(
       "a times out",
       () => a.logged(/failed to write 2 on stream MsgApp v2 \(i\/o timeout\)/) !== undefined,
     );
-    await until("the loss is reported to a", () => a.unreachable.includes(b.id));
+    await eventually("the loss is reported to a", () => a.unreachable.includes(b.id));
     await stopAll(members);
   });
 
@@ -388,9 +393,9 @@ describe("members", () => {
     a.transport.send([append(a, b, 1, 10, 1_000)]);
     void b.sendSnapshot(snapshotMessage(b, a, 9), [new Uint8Array(500_000).fill(3)]);
     b.transport.send([heartbeat(b, a)]);
-    await until("all messages arrive", () => b.received.length === 1 && a.received.length === 2);
+    await eventually("all messages arrive", () => b.received.length === 1 && a.received.length === 2);
     assert.deepEqual(a.snapshots.get(9), new Uint8Array(500_000).fill(3));
-    await until(
+    await eventually(
       "the member without a certificate fails",
       () => stranger.logged(/peer deactivated again/) !== undefined,
     );
@@ -407,7 +412,7 @@ describe("members", () => {
     for (const member of members) introduce(member, members);
     await untilConnected(members);
     a.transport.send([heartbeat(a, b)]);
-    await until("the message arrives", () => b.received.length === 1);
+    await eventually("the message arrives", () => b.received.length === 1);
     await stopAll(members);
     await rm(dir, { recursive: true });
   });
@@ -416,7 +421,7 @@ describe("members", () => {
     const members = await startMembers(2);
     const [a] = members as [TestMember, TestMember];
     const pattern = /^etcd_network_peer_round_trip_time_seconds_count\{To="2"\} [1-9]/m;
-    await until("it is measured", () => pattern.test(a.metrics.expose()));
+    await eventually("it is measured", () => pattern.test(a.metrics.expose()));
     await stopAll(members);
   });
 });
@@ -524,7 +529,7 @@ describe("snapshots", () => {
       throw new Error("the disk is gone");
     }
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), broken()), false);
-    await until(
+    await eventually(
       "the snapshot is abandoned",
       () => b.logged(/failed to save incoming database snapshot/) !== undefined,
     );
@@ -558,7 +563,10 @@ describe("snapshots", () => {
     })();
     const snapshot = { message: snapshotMessage(a, b, 42), totalBytes: 10, chunks };
     const stalled = new Promise((resolve) => a.transport.sendSnapshot(snapshot, resolve));
-    await until("the first one has started", () => b.logged(/receiving database snapshot/) !== undefined);
+    await eventually(
+      "the first one has started",
+      () => b.logged(/receiving database snapshot/) !== undefined,
+    );
     assert.equal(await c.sendSnapshot(snapshotMessage(c, b, 43), [filled(2, 10)]), true);
     resumed.resolve();
     assert.equal(await stalled, false);

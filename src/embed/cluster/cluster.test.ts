@@ -6,12 +6,12 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { eventually } from "../../../test/framework/report.ts";
 import { Client } from "../../client/client.ts";
 import { check } from "../../client/methods/health.ts";
 import { put as putMethod, range } from "../../client/methods/kv.ts";
 import { HealthCheckResponse_ServingStatus as Status } from "../../codec/gen/services.ts";
 import { ConfigError } from "../../config/config.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { EtcdCluster } from "./cluster.ts";
 import type { EtcdClusterOptions } from "./options.ts";
 

@@ -6,7 +6,7 @@ import { WatchMultiplexer } from "../../client/watcher.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { decode, encode } from "../../codec/messages.ts";
-import { waitFor } from "../../transport/testing/wait-for.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import {
   type ConnectOptions,
   connect,
@@ -68,7 +68,7 @@ describe("a client with one endpoint", { timeout }, () => {
       return false;
     };
     proxy.disconnect();
-    await waitFor("three handshakes", () => handshakes.length >= 3);
+    await eventually("three handshakes", () => handshakes.length >= 3);
     assert.ok(handshakes[2]! - handshakes[0]! > 100);
   });
 
@@ -87,14 +87,14 @@ describe("a client with one endpoint", { timeout }, () => {
     const view = await client.view("");
     proxy.target = "http://127.0.0.1:1";
     proxy.disconnect();
-    await waitFor("a failed connection attempt", () => messages.some((text) => text.includes("preface")));
+    await eventually("a failed connection attempt", () => messages.some((text) => text.includes("preface")));
     assert.deepEqual([client.state, view.isLive], ["disconnected", false]);
     await assert.rejects(client.kv.get("k", { timeoutMs: 1 }), /after 1 ms: error reading server preface/);
     assert.doesNotMatch(messages.join(), /rpc error|desc =/);
     proxy.target = etcd.endpoint;
-    await waitFor("the view is live", () => view.isLive);
+    await eventually("the view is live", () => view.isLive);
     await client.close();
-    await waitFor("the last state", () => states.length >= 3);
+    await eventually("the last state", () => states.length >= 3);
     assert.deepEqual(states, ["disconnected", "connected", "closed"]);
     assert.ok(warn.mock.calls.some((call) => call.arguments.includes(hookError)));
   });
@@ -110,7 +110,7 @@ describe("a client with one endpoint", { timeout }, () => {
       [[server.url, "https://127.0.0.1:1"], [clientURLs[1]]],
     ] as const) {
       await using client = await connectTo(given.join(), { autoSyncIntervalMs: timeout });
-      await waitFor("more endpoints", () => client.raw.endpoints.length > given.length);
+      await eventually("more endpoints", () => client.raw.endpoints.length > given.length);
       assert.deepEqual(client.raw.endpoints, [...given, ...learned]);
     }
   });
@@ -131,11 +131,11 @@ describe("auto-sync", { timeout }, () => {
       autoSyncIntervalMs: 20,
       onRetry: ({ message }) => (reports += message),
     });
-    await waitFor("the rejection", () => reports.includes(`${other.endpoint} has cluster ID`));
+    await eventually("the rejection", () => reports.includes(`${other.endpoint} has cluster ID`));
     for (let call = 0; call < 4; call++) assert.equal(await client.kv.get("k"), undefined);
     proxy.target = other.endpoint;
     proxy.disconnect();
-    await waitFor("the report", () => reports.includes("the member list has cluster ID"));
+    await eventually("the report", () => reports.includes("the member list has cluster ID"));
     assert.equal((await client.kv.get("k"))?.value, "other");
     assert.deepEqual(client.raw.endpoints, [proxy.url]);
   });
@@ -197,7 +197,7 @@ describe("a token function that fails", { timeout }, () => {
     isDown = true;
     client.raw.discardToken();
     proxy.disconnect();
-    await waitFor("a report", () => reported?.message === "the token function failed: the vault is down");
+    await eventually("a report", () => reported?.message === "the token function failed: the vault is down");
     await assert.rejects(client.kv.put("k", "v", { timeoutMs: 1 }), {
       name: "TimeoutError",
       message: /vault is down/,
@@ -248,7 +248,7 @@ describe("watches on one stream", { timeout }, () => {
     await using client = await connectTo(server.url);
     const watcher = new WatchMultiplexer(client.raw);
     for (const startRevision of [5n, 1n]) watcher.watch({ key: Uint8Array.of(1), startRevision });
-    await waitFor("the first watch resumes", () => requests.length === 4);
+    await eventually("the first watch resumes", () => requests.length === 4);
     assert.deepEqual(requests, ["from 5", "from 1", "cancel 2", "from 5"]);
   });
 
@@ -279,9 +279,9 @@ describe("watches on one stream", { timeout }, () => {
     await using client = await connectTo(server.url);
     await client.watch("other");
     const events = (await client.watch("k"))[Symbol.asyncIterator]();
-    await waitFor("a cancel request", () => requests.length === 3);
+    await eventually("a cancel request", () => requests.length === 3);
     for (let count = 0; count < 4; count++) await events.next();
-    await waitFor("a create request", () => requests.length === 4);
+    await eventually("a create request", () => requests.length === 4);
     assert.deepEqual(requests, ["from 1", "from 1", "cancel", "from 5"]);
   });
 });
@@ -318,7 +318,7 @@ describe("a view", { timeout }, () => {
     for (const key of ["b", "c"]) await other.client.kv.put(key, "");
     proxy.target = other.endpoint;
     proxy.disconnect();
-    await waitFor("a key of the other cluster", () => view.get("c") !== undefined);
+    await eventually("a key of the other cluster", () => view.get("c") !== undefined);
     assert.equal(
       view
         .list()

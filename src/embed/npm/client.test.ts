@@ -13,8 +13,8 @@ import { type OnMessage, proxyTo, scripted } from "../../client/testing/faulty-n
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { decode, encode } from "../../codec/messages.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import { waitFor } from "../../transport/testing/wait-for.ts";
 import {
   CompactedError,
   ConnectionError,
@@ -130,7 +130,7 @@ describe("a write", () => {
     await using client = await connectTo(proxy.url);
     assert.equal(await client.kv.put("k", "v"), 3);
     proxy[Symbol.dispose]();
-    await waitFor("a connection error", () => client.raw.channel.connectError !== undefined);
+    await eventually("a connection error", () => client.raw.channel.connectError !== undefined);
     await assert.rejects(client.kv.put("k", "v", { timeoutMs: 20 }), TimeoutError);
   });
 
@@ -331,7 +331,7 @@ describe("a lease", () => {
     });
     await using client = await connectTo(server.url);
     const lease = await client.lease.hold(1);
-    await waitFor("the server could expire the lease", () =>
+    await eventually("the server could expire the lease", () =>
       receivedMs === undefined ? lease.signal.aborted : performance.now() >= receivedMs + 1_000,
     );
     assert.ok(lease.signal.reason instanceof LeaseLostError);

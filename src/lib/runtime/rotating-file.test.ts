@@ -13,6 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
+import { eventually } from "../testing/eventually.ts";
 import { openLogOutput } from "./log-output.ts";
 import { type LogRotation, RotatingFile } from "./rotating-file.ts";
 
@@ -59,7 +60,7 @@ describe("a rotating log", () => {
     assert.equal(readdirSync(dir).length, 2);
 
     wallMs = nowMs + 2 * dayMs;
-    while (readdirSync(dir).length > 1) await new Promise((resolve) => setTimeout(resolve, 1));
+    await eventually("the old files are deleted", () => readdirSync(dir).length <= 1);
   });
 
   it("names rotated files by time without overwriting", async () => {

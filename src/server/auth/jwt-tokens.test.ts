@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { createPrivateKey, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { describe, it } from "node:test";
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
-import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 import { MemoryFiles } from "./testing/memory-files.ts";
@@ -220,10 +221,14 @@ describe("JwtTokens", () => {
     const token = await tokens.issue(grant);
     assert.deepEqual(await tokens.identify(token), alice);
     keyFiles.write("ed.key", "half of a k");
-    await waitFor(() => logger.lines.some(({ message }) => /keeping the previous keys/.test(message)));
+    await eventually("the failure is logged", () =>
+      logger.lines.some(({ message }) => /keeping the previous keys/.test(message)),
+    );
     assert.deepEqual(await tokens.identify(token), alice);
     keyFiles.write("ed.key", pkcs8(generateKeyPairSync("ed25519")));
-    await waitFor(() => logger.lines.some(({ message }) => message === "reloaded JWT keys"));
+    await eventually("the keys are reloaded", () =>
+      logger.lines.some(({ message }) => message === "reloaded JWT keys"),
+    );
     assert.equal(await tokens.identify(token), undefined);
     assert.deepEqual(await tokens.identify(await tokens.issue(grant)), alice);
     tokens.close();
@@ -239,11 +244,3 @@ describe("JwtTokens", () => {
     assert.deepEqual(logger.lines.at(-1)?.fields, { error: "token is malformed", "not-logged": 99 });
   });
 });
-
-/** Polls until `condition` is true. The test timeout bounds the wait. */
-async function waitFor(condition: () => boolean): Promise<void> {
-  while (!condition()) {
-    await settle();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { DiskFault, DiskOperationKind } from "../../lib/testing/fault-disk.ts";
 import { entries, entry, SmallLog } from "./testing/small-log.ts";
 import type { WalIoError } from "./wal.ts";
@@ -19,14 +20,10 @@ async function fullLog(kind: DiskOperationKind, fault: DiskFault, segmentBytes?:
     if (operation.kind === "writeDurably") lengths.push(operation.length);
     return operation.kind === kind ? fault : undefined;
   };
-  const waitUntil = async (condition: () => boolean) => {
-    while (!condition()) await new Promise((resolve) => setImmediate(resolve));
-  };
   return {
     log,
     lengths,
     failures,
-    waitUntil,
     async retry(isFull: boolean) {
       const before = spaceFreed;
       spaceFreed = Promise.withResolvers();
@@ -46,13 +43,13 @@ describe("a WAL on a full disk", () => {
   ];
   for (const [kind, fault] of cases) {
     it(`acknowledges nothing until space is freed (${fault.code}, ${kind}, ${fault.writtenBytes ?? "no"} bytes)`, async () => {
-      const { log, failures, waitUntil, retry, lengths } = await fullLog(kind, fault);
+      const { log, failures, retry, lengths } = await fullLog(kind, fault);
       let acknowledged = 0;
       const first = log.save({ entries: entries(1, 3, 1, 600) }).then(() => acknowledged++);
-      await waitUntil(() => failures.length === 1);
+      await eventually("the write fails", () => failures.length === 1);
       const second = log.save({ entries: [entry(4)] }).then(() => acknowledged++);
       await retry(true);
-      await waitUntil(() => failures.length === 2);
+      await eventually("the write fails again", () => failures.length === 2);
       assert.equal(acknowledged, 0);
       // Only the first attempt preallocates zeros.
       assert.ok(lengths[1]! < lengths[0]! && lengths[1]! < 3000, lengths.join());
@@ -66,22 +63,22 @@ describe("a WAL on a full disk", () => {
   }
 
   it("creates the next segment once space is freed", async () => {
-    const { log, failures, waitUntil, retry } = await fullLog("rename", { code: "ENOSPC" }, 4096);
+    const { log, failures, retry } = await fullLog("rename", { code: "ENOSPC" }, 4096);
     await log.save({ entries: entries(1, 2, 1, 1500) });
     const saved = log.save({ entries: entries(3, 4, 1, 1500) });
-    await waitUntil(() => failures.length === 1);
+    await eventually("the write fails", () => failures.length === 1);
     await retry(false);
     await saved;
     assert.equal((await log.reopen()).entries.length, 4);
   });
 
   it("fails pending batches if whenFull rejects, and can then be closed", async () => {
-    const { log, failures, waitUntil, abort } = await fullLog("writeDurably", {
+    const { log, failures, abort } = await fullLog("writeDurably", {
       code: "ENOSPC",
       writtenBytes: 99,
     });
     const saved = assert.rejects(log.save({ entries: [entry(1)] }), /no space left on device/);
-    await waitUntil(() => failures.length === 1);
+    await eventually("the write fails", () => failures.length === 1);
     const closed = log.close();
     abort();
     await saved;

@@ -4,12 +4,12 @@ import { connect } from "node:net";
 import { describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
 import { errors } from "../../codec/errors/table.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
 import { noConnection } from "../testing/no-connection.ts";
 import { grpcMessage, RawClient } from "../testing/raw-client.ts";
 import { testLimits, testRoutes } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes, unaryPath, withClient } from "../testing/with-client.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
 import type { Authenticator } from "./account.ts";
@@ -77,7 +77,7 @@ describe("a connection that has used up its share", () => {
           await assertServes(other, 1);
           other.destroy();
           client.destroy();
-          await waitFor("the connections to close", () => server.counters.openHttp2Connections === 0);
+          await eventually("the connections to close", () => server.counters.openHttp2Connections === 0);
           for (const call of waiting.splice(0)) call.respond(Buffer.alloc(0));
           assert.equal(server.heldRequestBytes, 0);
         },
@@ -114,7 +114,7 @@ describe("connections without an identity", () => {
         await client.sync();
         const sockets = Array.from({ length: 20 }, () => connect(port, "127.0.0.1").on("error", () => {}));
         for (const socket of sockets) socket.resume().write(`GET / HTTP/1.1\r\nA: ${"a".repeat(50_000)}`);
-        await waitFor("most to be closed", () => sockets.filter(({ closed }) => !closed).length <= 5);
+        await eventually("most to be closed", () => sockets.filter(({ closed }) => !closed).length <= 5);
         assert.ok(server.heldRequestBytes < 10_000);
         client.data(1, grpcMessage(Buffer.alloc(1)), true);
         assert.equal(await statusOf(client, 1), "0");

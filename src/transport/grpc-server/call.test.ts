@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { catchingRoutes } from "../testing/catching-routes.ts";
 import { grpcMessage, grpcMessages, requestFields } from "../testing/raw-client.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { unaryPath, withClient } from "../testing/with-client.ts";
 
 describe("a unary call", () => {
@@ -81,7 +81,7 @@ describe("a unary call", () => {
           ["user-agent", "test"],
         ]);
         client.data(1, grpcMessage(Buffer.alloc(0)), true);
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         const call = calls[0]!;
         assert.equal(call.path, "/test.Echo/Catch");
         assert.equal(call.metadata.get("token"), "abc");

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall } from "../grpc.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import { catchingRoutes } from "../testing/catching-routes.ts";
 import { grpcMessage } from "../testing/raw-client.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes, withClient } from "../testing/with-client.ts";
 
 const hangPath = "/test.Echo/Hang";
@@ -17,15 +17,15 @@ describe("cancellation", () => {
       async (client, server) => {
         const cancelled: string[] = [];
         client.unary(1, "/test.Echo/Catch", Buffer.alloc(0));
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         calls[0]!.onCancel(() => cancelled.push("reset"));
         client.reset(1);
-        await waitFor("the reset", () => calls[0]!.cancelled);
+        await eventually("the reset", () => calls[0]!.cancelled);
         calls[0]!.respond(Buffer.alloc(1));
 
         client.call(3, "/test.Echo/Catch", [["grpc-timeout", "30m"]]);
         client.data(3, grpcMessage(Buffer.alloc(0)), true);
-        await waitFor("the call", () => calls.length === 2);
+        await eventually("the call", () => calls.length === 2);
         calls[1]!.onCancel(() => cancelled.push("deadline"));
         // On a busy host the timeout may already have elapsed.
         assert.ok(calls[1]!.timeoutMs! <= 30);
@@ -34,10 +34,10 @@ describe("cancellation", () => {
         assert.equal(trailers["grpc-message"], "context deadline exceeded");
 
         client.call(5, "/test.Echo/CatchStream");
-        await waitFor("the call", () => calls.length === 3);
+        await eventually("the call", () => calls.length === 3);
         calls[2]!.onCancel(() => cancelled.push("closed"));
         client.destroy();
-        await waitFor("the close", () => calls[2]!.cancelled);
+        await eventually("the close", () => calls[2]!.cancelled);
         calls[2]!.onCancel(() => cancelled.push("at once"));
         calls[2]!.write(Buffer.alloc(10));
         assert.deepEqual(cancelled, ["reset", "deadline", "closed", "at once"]);
@@ -56,7 +56,7 @@ describe("cancellation", () => {
       async (client) => {
         let cancelled = 0;
         client.call(1, "/test.Echo/CatchStream");
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         calls[0]!.onCancel(() => cancelled++);
         // Set the compressed flag without declaring an encoding.
         const message = grpcMessage(Buffer.from("x"));
@@ -88,7 +88,7 @@ describe("cancellation", () => {
       {},
       async (client) => {
         client.call(1, "/test.Echo/CatchStream", [["grpc-timeout", "50m"]]);
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         calls[0]!.write(Buffer.alloc(100_000));
         assert.equal(await client.resetCode(1), ErrorCode.cancel);
         assert.equal(calls[0]!.cancelled, true);
@@ -106,7 +106,7 @@ describe("cancellation", () => {
       async (client) => {
         client.call(1, "/test.Echo/Catch", [["grpc-timeout", "20m"]]);
         client.data(1, grpcMessage(Buffer.alloc(0)), true);
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         calls[0]!.respond(Buffer.from("in time"));
         await client.response(1);
         // Once this later deadline has fired, the first one would have fired too.

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages } from "../testing/raw-client.ts";
 import { TestServer, testLimits } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 
 /** Opens a call using an independent HTTP/2 implementation. */
 function open(session: ClientHttp2Session, path: string): ClientHttp2Stream {
@@ -88,7 +88,7 @@ describe("node:http2 as a client", () => {
       stream.on("data", () => received++);
       for (let index = 0; index < 30; index++) {
         stream.write(grpcMessage(Buffer.from(`${index}`)));
-        await waitFor("the echo", () => received > index);
+        await eventually("the echo", () => received > index);
       }
       stream.end();
       const { messages, status } = await done;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import { catchingRoutes } from "../testing/catching-routes.ts";
 import { grpcMessage, grpcMessages, RawClient } from "../testing/raw-client.ts";
 import { TestServer, testRoutes } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { withClient } from "../testing/with-client.ts";
 
 const streamPath = "/test.Echo/Stream";
@@ -53,7 +53,7 @@ describe("a streaming call", () => {
       {},
       async (client) => {
         client.call(1, "/test.Echo/CatchStream");
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         calls[0]!.sendHeaders();
         calls[0]!.sendHeaders();
         const frame = await client.frameOf(1, 1);
@@ -72,7 +72,7 @@ describe("a streaming call", () => {
       {},
       async (client) => {
         client.call(1, "/test.Echo/CatchStream");
-        await waitFor("the call", () => calls.length === 1);
+        await eventually("the call", () => calls.length === 1);
         const call = calls[0]!;
         let drained = 0;
         call.onDrain(() => drained++);
@@ -85,7 +85,7 @@ describe("a streaming call", () => {
         await client.sync();
         assert.equal(drained, 0);
         client.windowUpdate(1, 150_000);
-        await waitFor("drain", () => drained === 1);
+        await eventually("drain", () => drained === 1);
         assert.ok(call.pendingBytes < 128 * 1024);
         client.windowUpdate(1, 10_000_000);
         await client.until("all", () => client.bodyOf(1).length === 300_015 || undefined);
@@ -101,7 +101,7 @@ describe("a streaming call", () => {
     const server = await TestServer.start({ routes: catchingRoutes(calls) });
     const client = await RawClient.open(server.port);
     client.call(1, "/test.Echo/CatchStream");
-    await waitFor("the call", () => calls.length === 1);
+    await eventually("the call", () => calls.length === 1);
     const message = Buffer.alloc(4_000_000);
     for (let count = 0; count < 100 && !calls[0]!.cancelled; count++) calls[0]!.write(message);
     assert.equal(calls[0]!.cancelled, true);

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { RawClient, requestFields } from "../testing/raw-client.ts";
 import { standardHandler } from "../testing/standard-fetch.ts";
 import { TestServer } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 
 interface TestResponse {
   readonly status: number | undefined;
@@ -228,12 +228,12 @@ describe("fetch over HTTP/2", () => {
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("GET", "/"), true);
     client.headers(3, requestFields("GET", "/"), true);
-    await waitFor("the requests", () => signals.length === 2);
+    await eventually("the requests", () => signals.length === 2);
     client.reset(1);
-    await waitFor("the first abort", () => signals[0]!.aborted);
+    await eventually("the first abort", () => signals[0]!.aborted);
     assert.equal(signals[1]!.aborted, false);
     client.destroy();
-    await waitFor("the second abort", () => signals[1]!.aborted);
+    await eventually("the second abort", () => signals[1]!.aborted);
     await server.stop();
   });
 
@@ -251,7 +251,7 @@ describe("fetch over HTTP/2", () => {
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("POST", "/"), false);
     for (let count = 0; count < 6; count++) client.data(1, Buffer.alloc(10_000), false);
-    await waitFor("the request", () => read !== undefined);
+    await eventually("the request", () => read !== undefined);
     await client.sync();
     assert.equal(
       client.frames.some(({ type, streamId }) => type === 8 && streamId === 1),
@@ -346,7 +346,7 @@ describe("fetch over HTTP/1.1", () => {
     for (let count = 0; count < 5; count++) {
       seen = "";
       socket.write(`POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${count}`);
-      await waitFor(
+      await eventually(
         "the response",
         () => seen.includes("\r\n\r\n") && seen.includes(`${count}`, seen.indexOf("\r\n\r\n")),
       );
@@ -355,7 +355,7 @@ describe("fetch over HTTP/1.1", () => {
     assert.equal(server.server.counters.connectionsAccepted, 1);
     assert.equal(server.server.counters.openHttp1Connections, 1);
     socket.destroy();
-    await waitFor("the connection to close", () => server.server.counters.openHttp1Connections === 0);
+    await eventually("the connection to close", () => server.server.counters.openHttp1Connections === 0);
     await server.stop();
   });
 
@@ -381,7 +381,7 @@ describe("fetch over HTTP/1.1", () => {
     socket.write("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (let sent = 0; sent < 5_000; sent += 500) {
       socket.write(`1f4\r\n${"x".repeat(500)}\r\n`);
-      await waitFor("the echo", () => received > sent);
+      await eventually("the echo", () => received > sent);
     }
     socket.destroy();
     await server.stop();
@@ -414,10 +414,10 @@ describe("fetch over HTTP/1.1", () => {
     });
     const socket = connect(server.port, "127.0.0.1");
     socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await waitFor("the request", () => signals.length === 1);
+    await eventually("the request", () => signals.length === 1);
     assert.equal(signals[0]!.aborted, false);
     socket.destroy();
-    await waitFor("the abort", () => signals[0]!.aborted);
+    await eventually("the abort", () => signals[0]!.aborted);
     await server.stop();
   });
 
@@ -447,16 +447,16 @@ describe("fetch over HTTP/1.1", () => {
       const responded = text.endsWith("\r\n\r\n") && new Promise((resolve) => socket.once("data", resolve));
       const before = server.server.counters.connectionsAccepted;
       socket.write(text);
-      await waitFor("the connection", () => server.server.counters.connectionsAccepted > before);
+      await eventually("the connection", () => server.server.counters.connectionsAccepted > before);
       await responded;
       return socket;
     };
     const sockets: Socket[] = [];
     const [complete, partial] = ["GET / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost:"];
     for (const name of ["a", "b", "c"]) sockets.push(await open(name, complete));
-    await waitFor("the first to be closed", () => closed.length === 1);
+    await eventually("the first to be closed", () => closed.length === 1);
     for (const name of ["d", "e", "f"]) sockets.push(await open(name, partial));
-    await waitFor("three more to be closed", () => closed.length === 4);
+    await eventually("three more to be closed", () => closed.length === 4);
     assert.deepEqual(closed, ["a", "b", "c", "d"]);
     for (const socket of sockets) socket.destroy();
     await server.stop();

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { CompleteResponse, type FetchHandler, PreparedHead } from "../http.ts";
 import { TestServer } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 
 const head = new PreparedHead(200, { "X-Note": "a\r\nb" });
 const complete = (text: string) => new CompleteResponse(head, [Buffer.from(text)]);
@@ -77,7 +77,7 @@ describe("an HTTP/1.1 connection", () => {
     const socket = connect(server.port, "127.0.0.1").pause();
     const servedBefore = served;
     socket.write(request("GET /large").repeat(count));
-    await waitFor("the socket to fill", () => server.server.sendBudget.usedBytes >= 256 * 1024);
+    await eventually("the socket to fill", () => server.server.sendBudget.usedBytes >= 256 * 1024);
     assert.ok(server.server.sendBudget.usedBytes < 512 * 1024);
     assert.ok(served - servedBefore < count);
     let receivedBytes = 0;
@@ -85,7 +85,7 @@ describe("an HTTP/1.1 connection", () => {
       receivedBytes += chunk.length;
     });
     socket.resume();
-    await waitFor("all responses", () => receivedBytes > count * 100_000);
+    await eventually("all responses", () => receivedBytes > count * 100_000);
     socket.destroy();
   });
 
@@ -99,7 +99,7 @@ describe("an HTTP/1.1 connection", () => {
   it("responds to Expect", async () => {
     const client = open();
     client.socket.write(request("POST /echo", "Expect: 100-Continue", "Content-Length: 2"));
-    await waitFor("100 Continue", () => client.text === "HTTP/1.1 100 Continue\r\n\r\n");
+    await eventually("100 Continue", () => client.text === "HTTP/1.1 100 Continue\r\n\r\n");
     client.socket.write(`ok${request("GET /a", "Expect: more")}`);
     await client.closed;
     assert.match(client.text, /<ok>HTTP\/1\.1 417 /);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
 import type { RawClient } from "../testing/raw-client.ts";
 import type { TestServer } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes, withClient } from "../testing/with-client.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
 
@@ -24,7 +24,7 @@ function withStoppedClock(run: (client: RawClient, host: FakeTimerHost) => Promi
     } finally {
       // With an open connection, the shutdown would wait for the stopped clock.
       client.destroy();
-      await waitFor("the connection to close", () => server.counters.openHttp2Connections === 0);
+      await eventually("the connection to close", () => server.counters.openHttp2Connections === 0);
     }
   };
   return withClient({}, test, { timers: new CoarseTimers(host) });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { frameBytes, grpcFields, grpcMessage, RawClient } from "../testing/raw-client.ts";
 import { testLimits } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes, unaryPath, withClient } from "../testing/with-client.ts";
 import { clientPreface, ErrorCode } from "./protocol.ts";
 
@@ -319,7 +319,7 @@ describe("HTTP/2 connection", () => {
         for (let index = 0; index < count; index++) hang(client, index);
         await client.sync();
         const openedMs = performance.now();
-        await waitFor("the calls to be old enough", () => performance.now() > openedMs + 10);
+        await eventually("the calls to be old enough", () => performance.now() > openedMs + 10);
         for (let index = 0; index < count; index++) client.reset(3 + 2 * index);
         await assertServes(client, 2001);
       }),
@@ -384,9 +384,9 @@ describe("HTTP/2 connection", () => {
         client.settings([[4, 2 ** 30]]);
         client.socket.pause();
         for (let id = 1; id < 17; id += 2) client.unary(id, blobPath, Buffer.from("4000000"));
-        await waitFor("the socket to be full", () => server.server.counters.streamsOpened === 8);
+        await eventually("the socket to be full", () => server.server.counters.streamsOpened === 8);
         for (let index = 0; index < 100; index++) client.settings([]);
-        await waitFor("the connection to close", () => server.server.counters.connectionErrors === 1);
+        await eventually("the connection to close", () => server.server.counters.connectionErrors === 1);
         assert.deepEqual(server.errors, ["too many unread PING and SETTINGS acknowledgements"]);
       }),
     );

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { encodeFields } from "../hpack/encoder.ts";
 import {
@@ -13,7 +14,6 @@ import {
 } from "../testing/raw-client.ts";
 import { standardHandler } from "../testing/standard-fetch.ts";
 import { TestServer } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes } from "../testing/with-client.ts";
 import { clientPreface } from "./protocol.ts";
 
@@ -104,7 +104,7 @@ describe("random frames", () => {
       client.destroy();
       assert.deepEqual(server.internalErrors, [], `seed ${seed}, round ${round}`);
     }
-    await waitFor("all connections to close", () => server.server.counters.openHttp2Connections === 0);
+    await eventually("all connections to close", () => server.server.counters.openHttp2Connections === 0);
     const client = await RawClient.open(server.port);
     await assertServes(client, 1);
     client.destroy();

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { testCertificates } from "../testing/certificates.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { TestServer, testLimits } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { unaryPath, withClient } from "../testing/with-client.ts";
 import { ErrorCode } from "./protocol.ts";
 
@@ -132,7 +132,7 @@ describe("server pings", () => {
     });
     assert.deepEqual(server.errors, []);
     client.destroy();
-    await waitFor("the connection to close", () => server.server.counters.openHttp2Connections === 0);
+    await eventually("the connection to close", () => server.server.counters.openHttp2Connections === 0);
     await server.stop();
   });
 });

@@ -3,11 +3,11 @@ import { connect as http2Connect } from "node:http2";
 import { request as httpsRequest } from "node:https";
 import { describe, it } from "node:test";
 import { connect as tlsConnect } from "node:tls";
+import { eventually } from "../../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler, Peer } from "../grpc.ts";
 import { testCertificates as certificates } from "../testing/certificates.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { TestServer, testRoutes } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { unaryPath } from "../testing/with-client.ts";
 
 /** Makes one unary call with node:http2 over TLS. */
@@ -125,7 +125,7 @@ describe("TLS", () => {
     assert.equal(peers[0]!.certificateCommonName, "root");
     assert.equal(peers[0]!.secure, true);
     await assert.rejects(callOver(port!, { ca: certificates.authority }));
-    await waitFor("the connection to close", () => server.server.counters.openHttp2Connections === 0);
+    await eventually("the connection to close", () => server.server.counters.openHttp2Connections === 0);
     await server.stop();
   });
 
@@ -148,7 +148,7 @@ describe("TLS", () => {
     const garbage = await RawClient.plain(port!);
     garbage.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]));
     await garbage.closed();
-    await waitFor("a failure to be reported", () => failures.length > 0);
+    await eventually("a failure to be reported", () => failures.length > 0);
     await server.stop();
   });
 });

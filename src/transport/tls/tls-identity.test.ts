@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { stat, utimes } from "node:fs/promises";
 import { after, before, describe, it } from "node:test";
 import { connect, type TLSSocket } from "node:tls";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { type Issued, TestCa } from "../testing/test-ca.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
@@ -40,7 +40,7 @@ async function withPort(settings: TlsSettings, run: (port: TlsPort) => Promise<v
 
 /** Waits for a logged rejection and asserts that it is the only one. */
 async function rejection(port: TlsPort) {
-  await waitFor("a rejection in the log", () => port.rejections.length > 0);
+  await eventually("a rejection in the log", () => port.rejections.length > 0);
   assert.equal(port.rejections.length, 1);
   return port.rejections[0]!;
 }

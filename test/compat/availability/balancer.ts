@@ -2,10 +2,10 @@
 import { spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { retryUntilSuccess } from "../../framework/report.ts";
 
 const balancers = {
   /** HAProxy's defaults, with the check of /health that guides for etcd recommend. */
@@ -46,6 +46,6 @@ export async function startBalancer(
   killOnExit(child);
   cleanup.defer(() => void child.kill("SIGKILL"));
 
-  await retryUntilSuccess("HAProxy forwards requests", () => httpGet(port, "/version"));
+  await eventually("HAProxy forwards requests", () => httpGet(port, "/version"), { retryOnError: true });
   return `http://127.0.0.1:${port}`;
 }

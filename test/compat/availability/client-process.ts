@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import type { Library } from "./libraries.ts";
 import type { Observation, WorkloadSettings } from "./workload.ts";
 

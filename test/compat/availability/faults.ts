@@ -5,11 +5,11 @@ import { cp, readdir, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KV, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import type { PausableDisk } from "../../framework/cluster/pausable-disk.ts";
 import type { PeerNetwork } from "../../framework/cluster/peer-network.ts";
-import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
 import { bytesOf, encodeRequest } from "../../framework/test-client.ts";
 
 export interface Site {
@@ -177,7 +177,7 @@ async function corruptDatabase({ cluster, victim }: Site, hold: () => Promise<vo
   const logLength = victim.log().length;
   const hasHalted = () => victim.log().includes("member halted", logLength);
   await cluster.startMember(victim);
-  await until("the member exits or halts", () => !victim.isUp || hasHalted());
+  await eventually("the member exits or halts", () => !victim.isUp || hasHalted(), despiteErrors);
   await hold();
 
   await victim.stop();
@@ -280,11 +280,15 @@ async function crashLeaders({ cluster }: Site, hold: () => Promise<void>): Promi
 }
 
 export function makeLeader(cluster: Cluster, member: ClusterMember): Promise<void> {
-  return retryUntilSuccess(`${member.name} is the leader`, async () => {
-    const leader = await cluster.waitForLeader();
-    if (leader !== member) await leader.client.moveLeader((await member.client.status()).memberId);
-    assert.ok((await cluster.leader()) === member);
-  });
+  return eventually(
+    `${member.name} is the leader`,
+    async () => {
+      const leader = await cluster.waitForLeader();
+      if (leader !== member) await leader.client.moveLeader((await member.client.status()).memberId);
+      assert.ok((await cluster.leader()) === member);
+    },
+    { retryOnError: true },
+  );
 }
 
 const peersOf = ({ cluster, victim }: Site) => cluster.members.filter((member) => member !== victim);
@@ -295,7 +299,9 @@ async function writeBallast(site: Site, totalBytes: number): Promise<void> {
   const { client } = peersOf(site)[0]!;
   for (let written = 0; written < totalBytes; written += valueBytes) {
     const request = { key: bytesOf(`ballast/${written}`), value: randomBytes(valueBytes) };
-    await retryUntilSuccess("the ballast is written", () => client.call(KV.method.put, request));
+    await eventually("the ballast is written", () => client.call(KV.method.put, request), {
+      retryOnError: true,
+    });
   }
 }
 

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { PausableDisk } from "../../framework/cluster/pausable-disk.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
-import { eventually, retryUntilSuccess } from "../../framework/report.ts";
 import { type Event, eventOf } from "../../framework/test-client.ts";
 import { startBalancer } from "./balancer.ts";
 import { ClientProcess } from "./client-process.ts";
@@ -147,7 +147,9 @@ export function assertSick({ client }: ClusterMember): Promise<void> {
 
 /** Returns all changes that the cluster has applied. */
 async function readHistory({ client }: ClusterMember): Promise<Event[]> {
-  const lastRevision = await retryUntilSuccess("the cluster accepts a write", () => client.put("end", ""));
+  const lastRevision = await eventually("the cluster accepts a write", () => client.put("end", ""), {
+    retryOnError: true,
+  });
   const history: Event[] = [];
   const watch = client.watchAll(1, ({ events }) => history.push(...events.map(eventOf)));
   await eventually("the history is read", () => (history.at(-1)?.revision ?? 0) >= lastRevision);

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";

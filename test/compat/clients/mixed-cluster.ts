@@ -5,10 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { postJson } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import { type ToolName, tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MigrationSuite } from "./migration.ts";

@@ -6,11 +6,12 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import { killOnExit } from "../../framework/exec.ts";
 import { httpGet, httpPost } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, type Report, retryUntilSuccess } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { untilRedundant, WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { secure } from "./auth-tokens.ts";
@@ -79,17 +80,19 @@ async function checkPair(binary: string, dir: string, installDir: string): Promi
   await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
   const leaderKey = async () =>
     JSON.parse(
-      await retryUntilSuccess("the leader key is read", () =>
-        ctl.ok(["get", "/service/suite/leader", "-w=json"]),
-      ),
+      await eventually("the leader key is read", () => ctl.ok(["get", "/service/suite/leader", "-w=json"]), {
+        retryOnError: true,
+      }),
     ).kvs;
   const before = await leaderKey();
   for (const member of cluster.members) {
     await untilRedundant(ports);
     await member.kill();
     // The leader key would expire meanwhile if Patroni could not renew its lease through the survivor.
-    const outage = await retryUntilSuccess("a lease is granted", () =>
-      ctl.ok(["lease", "grant", `${leaderTtlSeconds + 3}`]),
+    const outage = await eventually(
+      "a lease is granted",
+      () => ctl.ok(["lease", "grant", `${leaderTtlSeconds + 3}`]),
+      { retryOnError: true },
     );
     const isOver = async () =>
       /already expired/.test(await ctl.ok(["lease", "timetolive", outage.split(" ")[1]!]));

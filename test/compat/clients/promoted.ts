@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";

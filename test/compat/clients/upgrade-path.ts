@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { postJson } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import { tool } from "../../framework/tools.ts";
 import type { MigrationSuite } from "./migration.ts";
 

@@ -4,9 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { writeKubeconfig } from "./certificates.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { type ApiServer, stopStore, type World } from "./world.ts";

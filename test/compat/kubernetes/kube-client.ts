@@ -1,8 +1,9 @@
 /** A minimal JSON client for the Kubernetes API, authenticated as `admin`. */
 import { readFileSync } from "node:fs";
 import { Agent, type RequestOptions, request } from "node:https";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { lineSplitter } from "../../framework/exec.ts";
-import { eventually, withTimeout } from "../../framework/report.ts";
+import { withTimeout } from "../../framework/report.ts";
 import type { Files } from "./certificates.ts";
 
 interface Metadata {

@@ -1,7 +1,7 @@
 /** Checks basic object operations: create, read, update, paginated list and delete. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Report } from "../../framework/report.ts";
-import { eventually } from "../../framework/report.ts";
 import { KubeError, type KubeObject } from "./kube-client.ts";
 import type { ApiServer, Member, World } from "./world.ts";
 

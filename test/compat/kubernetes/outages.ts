@@ -4,7 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually, type Report, withTimeout } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { type Report, withTimeout } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import type { KubeClient, Watch } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";

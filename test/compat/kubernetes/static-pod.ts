@@ -5,8 +5,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Daemon } from "../../framework/daemon.ts";
-import { eventually } from "../../framework/report.ts";
 import type { KubeObject } from "./kube-client.ts";
 import type { ApiServer } from "./world.ts";
 

@@ -3,8 +3,8 @@
  * resources.
  */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import type { KubeObject } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
 import { assertRejected, type Context, configMap, namespace } from "./objects.ts";

@@ -1,8 +1,8 @@
 /** Checks watches: ordering, bookmarks, streaming lists, and consistent reads from the API server's cache. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import type { WatchEvent } from "./kube-client.ts";
 import { metric } from "./metrics.ts";

@@ -1,12 +1,12 @@
 /** Starts stores and API servers with kubeadm's configuration. */
 import { mkdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Settings } from "../../framework/cluster/member.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { PostgresServer } from "../../framework/postgres.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { type ToolName, tool } from "../../framework/tools.ts";
 import { untilRedundant, type WitnessServer } from "../../robustness/witness/test-witness.ts";

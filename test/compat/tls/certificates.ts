@@ -1,9 +1,10 @@
 /** Compares which certificates etclite and a real etcd accept from clients, peers and servers. */
 import assert from "node:assert/strict";
 import { request } from "node:https";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { type CertificateSpec, type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../framework/exec.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 import { host, type World } from "./world.ts";

@@ -4,9 +4,10 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { host, linesOf, type World } from "./world.ts";
 

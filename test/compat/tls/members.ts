@@ -1,9 +1,10 @@
 /** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { tool } from "../../framework/tools.ts";
 import { host, linesOf, type World } from "./world.ts";
 

@@ -1,9 +1,9 @@
 /** Runs servers and etcdctl over TLS, with certificates generated for the run. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { type ExecResult, exec } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { createRootUser } from "../../e2e/browser/protocols.ts";
 import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
 import { postJson } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { condaCommand, type ToolingSuite } from "./tools.ts";
 

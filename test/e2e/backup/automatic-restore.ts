@@ -6,13 +6,14 @@ import { join } from "node:path";
 import { readCatalog } from "../../../src/backup/catalog.ts";
 import { openTarget } from "../../../src/backup/open-target.ts";
 import { readAll } from "../../../src/backup/target.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { type Report, retryUntilSuccess, until } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import type { RestrictedTarget } from "./restricted-targets.ts";
 
@@ -57,8 +58,11 @@ class Site {
   /** Writes the key, and waits until the backup has it. */
   async write(value: string, member = this.first): Promise<void> {
     this.revision = await member.client.put("key", value);
-    await until("the write is in the backup", async () =>
-      (await this.catalog()).histories.some(({ chains }) => chains.at(-1)?.to.revision === this.revision),
+    await eventually(
+      "the write is in the backup",
+      async () =>
+        (await this.catalog()).histories.some(({ chains }) => chains.at(-1)?.to.revision === this.revision),
+      despiteErrors,
     );
   }
 
@@ -70,7 +74,11 @@ class Site {
   /** The first member logs `reason`, is live and not ready, and accepts no clients. */
   async waits(reason: RegExp): Promise<void> {
     await this.first.server!.logged(reason);
-    await until("the member is live", async () => (await this.probe("/livez")).status === 200);
+    await eventually(
+      "the member is live",
+      async () => (await this.probe("/livez")).status === 200,
+      despiteErrors,
+    );
     assert.equal((await this.probe("/readyz")).status, 503);
     await assert.rejects(httpGet(this.first.clientPort, "/version"), { code: "ECONNREFUSED" });
   }
@@ -79,7 +87,11 @@ class Site {
   async serves(value: string): Promise<void> {
     for (const member of this.cluster.members) {
       await member.ready();
-      await until("the member is a voter", async () => !(await member.client.status()).isLearner);
+      await eventually(
+        "the member is a voter",
+        async () => !(await member.client.status()).isLearner,
+        despiteErrors,
+      );
       assert.equal(await member.client.get("key"), value);
     }
     assert.ok((await this.first.client.status()).revision >= this.revision + bump);
@@ -227,9 +239,10 @@ const failures: Readonly<Record<string, Row>> = {
       await site.start();
       await first.ready();
       await site.write("two");
-      await until(
+      await eventually(
         "a snapshot is encrypted",
         async () => (await site.catalog()).histories[0]!.snapshots.length > 1,
+        despiteErrors,
       );
       await site.loseDisks();
       site.settings = settings;
@@ -258,10 +271,14 @@ const failures: Readonly<Record<string, Row>> = {
       await using _ = clone.cluster;
       clone.settings = { ...clone.settings, "backup-delay": "1s" };
       await clone.start();
-      await until("the clone waits", async () => {
-        await site.first.client.put("key", "two");
-        return /the backup is still growing \(n1 on /.test(clone.first.log());
-      });
+      await eventually(
+        "the clone waits",
+        async () => {
+          await site.first.client.put("key", "two");
+          return /the backup is still growing \(n1 on /.test(clone.first.log());
+        },
+        despiteErrors,
+      );
       await clone.waits(/still growing/);
       await site.first.stop();
       await clone.serves("two");
@@ -365,14 +382,14 @@ const others: Readonly<Record<string, Row>> = {
       await isProtected();
       // The first restore replays the entry that added the witness, and the second one starts beside a record of a solo leader.
       for (const value of ["two", "three"]) {
-        await retryUntilSuccess("a write", () => site.write(value, site.cluster.members[1]));
+        await eventually("a write", () => site.write(value, site.cluster.members[1]), { retryOnError: true });
         await site.loseDisks();
         await site.start();
         await site.serves(value);
         await isProtected();
         await site.first.kill();
       }
-      await retryUntilSuccess("a write", () => site.write("four", site.cluster.members[1]));
+      await eventually("a write", () => site.write("four", site.cluster.members[1]), { retryOnError: true });
     },
   },
   "three members join a member that was restored by hand": {

@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
-import { type Report, retryUntilSuccess, until } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { keysOf, listBackups } from "./restores.ts";
 
@@ -65,22 +66,29 @@ class Site {
   async lead(at: number): Promise<ClusterMember> {
     const member = this.cluster.members[at]!;
     await this.#write(member);
-    await until(`${member.name} is the leader`, async () => {
-      const leader = await this.cluster.waitForLeader();
-      if (leader !== member) await leader.client.moveLeader((await member.client.status()).memberId);
-      return leader === member;
-    });
+    await eventually(
+      `${member.name} is the leader`,
+      async () => {
+        const leader = await this.cluster.waitForLeader();
+        if (leader !== member) await leader.client.moveLeader((await member.client.status()).memberId);
+        return leader === member;
+      },
+      despiteErrors,
+    );
     await this.#write(member);
     return member;
   }
 
   async #write(member: ClusterMember): Promise<void> {
     const name = () => `user-${this.#count++}`;
-    await retryUntilSuccess("a user is added", () =>
-      member.post("auth/user/add", { name: name(), password: "p" }),
-    );
+    await eventually("a user is added", () => member.post("auth/user/add", { name: name(), password: "p" }), {
+      retryOnError: true,
+    });
     const value = `marker-value ${this.#count++}`;
-    this.writes.set(await retryUntilSuccess("a put", () => member.client.put("marker-key", value)), value);
+    this.writes.set(
+      await eventually("a put", () => member.client.put("marker-key", value), { retryOnError: true }),
+      value,
+    );
   }
 
   get revision(): number {
@@ -89,12 +97,16 @@ class Site {
 
   /** Waits until the backup has the last write, and its latest snapshot has the given key. */
   backedUp(key: KeyFile): Promise<void> {
-    return until(`the backup is current with key "${key}"`, async () => {
-      const { chains, timelines } = await listBackups(this.binary, this.target);
-      const { to, snapshots } = chains.at(-1)!;
-      const { keyId } = timelines.find(({ id }) => snapshots.at(-1)!.startsWith(id))!;
-      return to.revision >= this.revision && keyId === this.ids[key];
-    });
+    return eventually(
+      `the backup is current with key "${key}"`,
+      async () => {
+        const { chains, timelines } = await listBackups(this.binary, this.target);
+        const { to, snapshots } = chains.at(-1)!;
+        const { keyId } = timelines.find(({ id }) => snapshots.at(-1)!.startsWith(id))!;
+        return to.revision >= this.revision && keyId === this.ids[key];
+      },
+      despiteErrors,
+    );
   }
 
   /** The snapshots and entries files of the timelines that are, or are not, encrypted. */

@@ -2,8 +2,8 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
-import { retryUntilSuccess } from "../../framework/report.ts";
 import { Seaweed, s3Keys } from "./seaweed.ts";
 
 export interface FaultyTarget {
@@ -82,9 +82,9 @@ export async function createBucket(port: number): Promise<string> {
     AWS_REGION: "us-east-1",
   });
   const client = new S3Client({ forcePathStyle: true });
-  await retryUntilSuccess("the bucket is created", () =>
-    client.send(new CreateBucketCommand({ Bucket: bucket })),
-  );
+  await eventually("the bucket is created", () => client.send(new CreateBucketCommand({ Bucket: bucket })), {
+    retryOnError: true,
+  });
   client.destroy();
   return `s3://${bucket}/etcd`;
 }

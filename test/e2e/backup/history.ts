@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
 import { WatchMultiplexer } from "../../../src/client/watcher.ts";
 import type { KeyValue } from "../../../src/codec/gen/plain.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 
 interface Change {
   readonly revision: number;

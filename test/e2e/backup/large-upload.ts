@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateKeyFile } from "../../../src/backup/keys.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { delayText } from "./scale.ts";

@@ -10,8 +10,8 @@ import {
   type TimelineLink,
 } from "../../../src/backup/timeline-file.ts";
 import type { RaftIndex, Revision } from "../../../src/lib/ids.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { listBackups } from "./restores.ts";
 

@@ -3,9 +3,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { tool } from "../../framework/tools.ts";
 
 export const s3Keys = { accessKey: "suite", secretKey: "secret-of-the-suite" };

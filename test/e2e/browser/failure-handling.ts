@@ -1,7 +1,7 @@
 /** Tests the console with delayed responses, large event bursts and an unresponsive server. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import {
   base64,

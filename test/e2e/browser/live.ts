@@ -1,8 +1,8 @@
 /** Tests that the tree and the open key follow the changes of other clients. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import {
   base64,

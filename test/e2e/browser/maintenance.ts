@@ -5,10 +5,10 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import packageJson from "../../../package.json" with { type: "json" };
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { postJson } from "../../framework/http.ts";
-import { eventually } from "../../framework/report.ts";
 import { base64, type ConsoleSuite, openConsole, screenshots } from "./console-page.ts";
 import { createRootUser } from "./protocols.ts";
 

@@ -8,8 +8,9 @@ import { readEnvelope } from "../../../src/console/decode-value.ts";
 import schema from "../../../src/console/kubernetes/schema.json" with { type: "json" };
 import { compressed, deployment } from "../../../src/console/kubernetes/testing/objects.ts";
 import { kubernetesYaml } from "../../../src/console/kubernetes/to-yaml.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { postJson } from "../../framework/http.ts";
-import { eventually, skip } from "../../framework/report.ts";
+import { skip } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import {
   base64,

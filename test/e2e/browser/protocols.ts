@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import type { Browser } from "playwright-core";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { httpPost, postJson } from "../../framework/http.ts";
 import { repository } from "../../framework/paths.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, type Report, skip } from "../../framework/report.ts";
+import { type Report, skip } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import type { Trial, TryProtocol } from "./page.ts";
 

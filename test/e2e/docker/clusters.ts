@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../framework/exec.ts";
-import { until } from "../../framework/report.ts";
 import type { Scenario, Site } from "./scenario.ts";
 
 export const members = ["etcd1", "etcd2", "etcd3"] as const;
@@ -79,14 +79,18 @@ async function makeLeader(site: Site, member: string): Promise<void> {
     return { id: field("MemberID"), leader: field("Leader") };
   };
 
-  await until(`${member} is the leader`, async () => {
-    const { id, leader } = await statusOf(member);
-    if (id === leader) return true;
+  await eventually(
+    `${member} is the leader`,
+    async () => {
+      const { id, leader } = await statusOf(member);
+      if (id === leader) return true;
 
-    // Only the leader accepts the request.
-    await Promise.any(members.map((name) => site.ctl(name, `move-leader ${id.toString(16)}`)));
-    return false;
-  });
+      // Only the leader accepts the request.
+      await Promise.any(members.map((name) => site.ctl(name, `move-leader ${id.toString(16)}`)));
+      return false;
+    },
+    despiteErrors,
+  );
 }
 
 /** A follower forwards renewals to the leader on a connection of its own, so writes can work while renewals fail. */
@@ -97,7 +101,7 @@ async function assertRenewsThrough(site: Site, follower: string): Promise<void> 
   if (!site.isEtclite) {
     const probe = await grant(600);
     const renews = async () => (await site.ctl(follower, `lease keep-alive --once ${probe}`)) !== "";
-    await until(`${follower} renews a lease`, renews, 40_000);
+    await eventually(`${follower} renews a lease`, renews, { retryOnError: true, timeoutMs: 40_000 });
   }
 
   const lease = await grant(6);

@@ -1,10 +1,10 @@
 /** Docker and Podman, through their command lines. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Image } from "../../framework/containers/images.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
-import { retryUntilSuccess, until } from "../../framework/report.ts";
 
 /** The fields of `docker inspect` that the scenarios read. */
 interface Inspection {
@@ -24,7 +24,7 @@ export class Engine {
     const flags = [`--data-root=${join(dir, "docker")}`, "--exec-opt=native.cgroupdriver=cgroupfs"];
     const daemon = new Daemon("dockerd", flags, join(dir, "dockerd.log"));
     const engine = new Engine("docker");
-    await retryUntilSuccess("Docker responds", () => engine.run("ps")).catch((error) => {
+    await eventually("Docker responds", () => engine.run("ps"), { retryOnError: true }).catch((error) => {
       throw new Error(`${error}\n${daemon.logTail()}`);
     });
 
@@ -70,7 +70,10 @@ export class Engine {
 
   /** Waits for a container to exit, and returns its status. */
   async exitOf(container: string, timeoutMs = 30_000): Promise<number> {
-    await until(`${container} exits`, async () => !(await this.inspect(container)).State.Running, timeoutMs);
+    await eventually(`${container} exits`, async () => !(await this.inspect(container)).State.Running, {
+      retryOnError: true,
+      timeoutMs,
+    });
     return (await this.inspect(container)).State.ExitCode;
   }
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { retryUntilSuccess, until } from "../../framework/report.ts";
 import type { Scenario, Site } from "./scenario.ts";
 
 function blockOf(site: Site, excerpt: string): string {
@@ -45,15 +45,16 @@ export const guideScenarios: readonly Scenario[] = [
         const containers = await engine.containers();
         assert.equal(containers.length, 3);
         for (const name of containers)
-          await until(
+          await eventually(
             `${name} is healthy`,
             async () => (await engine.inspect(name)).State.Health?.Status === "healthy",
+            despiteErrors,
           );
         return containers;
       };
 
       const [first] = await up();
-      await retryUntilSuccess("a write succeeds", () => site.ctl(first!, "put key kept"));
+      await eventually("a write succeeds", () => site.ctl(first!, "put key kept"), { retryOnError: true });
       await mustExec("docker-compose", ["--project-name", "store", "down"], { cwd: site.dir });
       for (const container of await up()) await site.assertValue(container, "key", "kept");
     },

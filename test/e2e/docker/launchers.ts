@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { hostAddress } from "../../framework/containers/host.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { until } from "../../framework/report.ts";
 import { commandOf, members } from "./clusters.ts";
 import { Engine } from "./engine.ts";
 import { listenOnAll, type Scenario, Site } from "./scenario.ts";
@@ -36,7 +36,7 @@ async function runSwarmStack(site: Site): Promise<void> {
       const task = await engine.run(`ps --quiet --filter=name=store_${member}`);
       return (await engine.run(`exec ${task} etcdctl --command-timeout=2s put probe 1`)) === "OK";
     };
-    await until(`${member} accepts a write`, accepts, 60_000);
+    await eventually(`${member} accepts a write`, accepts, { retryOnError: true, timeoutMs: 60_000 });
   }
 }
 
@@ -80,8 +80,10 @@ export const launcherScenarios: readonly Scenario[] = [
     async run(site) {
       await site.engine.run(`swarm init --advertise-addr=${hostAddress}`);
       try {
-        await until("the ingress network exists", async () =>
-          (await site.engine.run("network ls")).includes("ingress"),
+        await eventually(
+          "the ingress network exists",
+          async () => (await site.engine.run("network ls")).includes("ingress"),
+          despiteErrors,
         );
         await runSwarmStack(site);
       } finally {

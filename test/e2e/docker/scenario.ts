@@ -1,8 +1,8 @@
 /** What a scenario is, and what it runs on. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Image } from "../../framework/containers/images.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { until } from "../../framework/report.ts";
 import type { Engine } from "./engine.ts";
 
 /** Everything that needs the network, and is therefore prepared outside the private host. */
@@ -61,7 +61,7 @@ export class Site {
   async untilWritable(...containers: readonly string[]): Promise<void> {
     for (const container of containers) {
       const accepts = async () => (await this.ctl(container, "--command-timeout=2s put probe 1")) === "OK";
-      await until(`${container} accepts a write`, accepts, 40_000);
+      await eventually(`${container} accepts a write`, accepts, { retryOnError: true, timeoutMs: 40_000 });
     }
   }
 

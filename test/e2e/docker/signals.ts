@@ -1,6 +1,6 @@
 /** Commands that run as process 1 of a container. */
 import assert from "node:assert/strict";
-import { until } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { listenOnAll, type Scenario, type Site } from "./scenario.ts";
 
 /** Returns long-running commands, each with output that shows that it has started its work. */
@@ -31,10 +31,10 @@ export const signalScenarios: readonly Scenario[] = ["SIGTERM", "SIGINT"].map((s
     const survivors: string[] = [];
     for (const [container, [command, output]] of Object.entries(await commandsFor(site))) {
       await site.start(container, "--interactive", command);
-      await until(
+      await eventually(
         `${container} prints ${output}`,
         async () => output.test(await engine.logOf(container)),
-        30_000,
+        { retryOnError: true, timeoutMs: 30_000 },
       );
 
       // The limit is that of `docker stop`.

@@ -1,8 +1,8 @@
 /** Where a container keeps its data, and as which user. */
 import assert from "node:assert/strict";
 import { chownSync } from "node:fs";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { until } from "../../framework/report.ts";
 import { listenOnAll, type Scenario, Site } from "./scenario.ts";
 
 const server = `etcd ${listenOnAll}`;
@@ -124,7 +124,7 @@ export const storageScenarios: readonly Scenario[] = [
       );
       const isReady = async () =>
         (await site.engine.logOf("files")).includes("ready to serve client requests");
-      await until("the server is ready", isReady, 30_000);
+      await eventually("the server is ready", isReady, { retryOnError: true, timeoutMs: 30_000 });
       await assert.rejects(site.ctl("files", "put key 1"), /user name is empty/);
       await site.stop("files");
     },

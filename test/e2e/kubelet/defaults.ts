@@ -1,6 +1,7 @@
 /** A release with the default values: its bootstrap and its peer port. */
 import assert from "node:assert/strict";
-import { retry } from "./node.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { slowRetries } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
 import { passesProbe, type Release, type Step } from "./release.ts";
 
@@ -19,14 +20,18 @@ export async function defaultSteps(release: Release, step: Step): Promise<void> 
     });
     await release.install({});
 
-    const waiting = await retry("two Pods have started", async () => {
-      const pods = await release.pods();
-      assert.deepEqual(
-        pods.map(({ isStarted }) => isStarted),
-        [true, true, false],
-      );
-      return pods.slice(0, 2);
-    });
+    const waiting = await eventually(
+      "two Pods have started",
+      async () => {
+        const pods = await release.pods();
+        assert.deepEqual(
+          pods.map(({ isStarted }) => isStarted),
+          [true, true, false],
+        );
+        return pods.slice(0, 2);
+      },
+      slowRetries,
+    );
     for (const pod of waiting)
       assert.deepEqual([await passesProbe(pod, "/livez"), await passesProbe(pod, "/readyz")], [true, false]);
   });
@@ -49,7 +54,11 @@ export async function defaultSteps(release: Release, step: Step): Promise<void> 
     await release.run("kubectl delete pod/etclite-2");
     const pods = await release.untilReady(3);
     assert.deepEqual(pods.slice(0, 2), before.slice(0, 2));
-    await retry("all members use the new certificate", () => assertOnlyMembersReachPeerPort(release));
+    await eventually(
+      "all members use the new certificate",
+      () => assertOnlyMembersReachPeerPort(release),
+      slowRetries,
+    );
     await release.assertVoters(3);
   });
 

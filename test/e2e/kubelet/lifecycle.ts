@@ -5,10 +5,11 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
 import { generateKeyFile } from "../../../src/backup/keys.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { hostAddress } from "../../framework/containers/host.ts";
 import { valueSets } from "../chart/values.ts";
-import { type Node, retry } from "./node.ts";
+import { type Node, slowRetries } from "./node.ts";
 import { documented, type Release, type Step } from "./release.ts";
 import { Writer } from "./writer.ts";
 
@@ -42,7 +43,7 @@ export async function lifecycleSteps(release: Release, step: Step): Promise<void
     const rootTls = await createSecrets(release);
     await release.install(values);
     await release.untilReady(3);
-    await retry("the commands succeed", () => release.runNotes("secret"));
+    await eventually("the commands succeed", () => release.runNotes("secret"), slowRetries);
 
     const { spec } = await release.get("service/etclite");
     writer = new Writer(`https://${spec.clusterIP}:2379`, rootTls);
@@ -154,7 +155,7 @@ async function deletePod(release: Release): Promise<void> {
   assert.equal(await release.memberIdOf("etclite-0"), oldId);
 
   node.overrideDns(s3Record);
-  await retry("DNS is current", () => release.assertVoters(3), 20_000);
+  await eventually("DNS is current", () => release.assertVoters(3), { ...slowRetries, timeoutMs: 20_000 });
 }
 
 async function grow(release: Release): Promise<void> {
@@ -195,11 +196,15 @@ async function restore(release: Release, writer: Writer): Promise<void> {
 /** Writes the key `a`, waits until the encrypted backup has it, and returns its revision. */
 async function putAndBackUp(release: Release, value: string): Promise<number> {
   const { revision } = JSON.parse(await release.ctl(`put a ${value} --write-out=json`)).header;
-  await retry(`the backup has revision ${revision}`, async () => {
-    const listing = await release.run(documented("backups").join("\n"));
-    const ends = [...listing.matchAll(/revisions \d+ to (\d+),.*, key /g)].map(([, end]) => Number(end));
-    assert.ok(ends.at(-1)! >= revision, listing);
-  });
+  await eventually(
+    `the backup has revision ${revision}`,
+    async () => {
+      const listing = await release.run(documented("backups").join("\n"));
+      const ends = [...listing.matchAll(/revisions \d+ to (\d+),.*, key /g)].map(([, end]) => Number(end));
+      assert.ok(ends.at(-1)! >= revision, listing);
+    },
+    slowRetries,
+  );
   return revision;
 }
 

@@ -1,7 +1,8 @@
 /** A release that starts with `initialClusterState=new`, as described under "Manual membership" in the chart's README.md. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { valueSets } from "../chart/values.ts";
-import { retry } from "./node.ts";
+import { slowRetries } from "./node.ts";
 import { documented, type Release, type Step } from "./release.ts";
 
 export async function manualSteps(release: Release, step: Step): Promise<void> {
@@ -32,11 +33,17 @@ export async function manualSteps(release: Release, step: Step): Promise<void> {
     await release.run(`${switchToNew}\n${wait}`);
     // As documented, this command can need a retry.
     const secondId = await release.memberIdOf("etclite-1");
-    await retry("the second member is removed", () => release.run(remove!.replace(" ID ", ` ${secondId} `)));
+    await eventually(
+      "the second member is removed",
+      () => release.run(remove!.replace(" ID ", ` ${secondId} `)),
+      slowRetries,
+    );
 
     // It must not join again when the kubelet restarts it.
-    await retry("the removed member is restarted", async () =>
-      assert.ok((await release.pods())[1]!.restarts > 0),
+    await eventually(
+      "the removed member is restarted",
+      async () => assert.ok((await release.pods())[1]!.restarts > 0),
+      slowRetries,
     );
     await release.run(remaining.join("\n"));
     await assertSize(1);

@@ -2,11 +2,11 @@
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { hostAddress, mount } from "../../framework/containers/host.ts";
 import type { Image } from "../../framework/containers/images.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 
 /** Everything that is prepared outside the private host. The binaries of Kubernetes are on the PATH. */
 export interface Setup {
@@ -33,18 +33,8 @@ const kernelSettings = {
   "vm/panic_on_oom": 0,
 };
 
-/** Repeats `attempt` until it resolves, slowly, because most attempts start a process. Rejects with the last error. */
-export async function retry<T>(what: string, attempt: () => Promise<T>, timeoutMs = 120_000): Promise<T> {
-  let last!: PromiseSettledResult<T>;
-  const succeeds = async (): Promise<boolean> => {
-    [last] = await Promise.allSettled([attempt()]);
-    return last.status === "fulfilled";
-  };
-  await eventually(what, succeeds, { timeoutMs, intervalMs: 1_000 }).catch(() => {});
-
-  if (last.status === "rejected") throw new Error(`timed out waiting until ${what}: ${last.reason}`);
-  return last.value;
-}
+/** Options for `eventually`. The pauses are long, because most attempts start a process. */
+export const slowRetries = { retryOnError: true, intervalMs: 1_000, timeoutMs: 120_000 } as const;
 
 export class Node {
   readonly setup: Setup;
@@ -65,7 +55,11 @@ export class Node {
       await node.#startKubelet();
       node.#startServices();
       await node.#createVolumes();
-      await retry("the node is ready", () => node.#kubectl("wait --for=condition=Ready node/node"));
+      await eventually(
+        "the node is ready",
+        () => node.#kubectl("wait --for=condition=Ready node/node"),
+        slowRetries,
+      );
     } catch (error) {
       const logs = [...node.#daemons].map(([name, daemon]) => `${name}:\n${daemon.logTail(3)}`);
       throw new Error([error, ...logs].join("\n"));
@@ -162,7 +156,7 @@ export class Node {
       `--service-account-signing-key-file=${accountKey}`,
       "--service-cluster-ip-range=10.96.0.0/24",
     ]);
-    await retry("the API server is ready", () => this.#kubectl("get --raw=/readyz"));
+    await eventually("the API server is ready", () => this.#kubectl("get --raw=/readyz"), slowRetries);
 
     const common = [`--kubeconfig=${this.#kubeconfig}`, "--leader-elect=false", "--secure-port=0"];
     this.spawn("kube-scheduler", common);
@@ -199,7 +193,7 @@ export class Node {
       `conf_dir = "${dirname(network)}"`,
     ];
     this.spawn("containerd", [`--config=${this.writeFile("containerd.toml", config.join("\n"))}`]);
-    await retry("containerd responds", () => mustExec("ctr", ["version"]));
+    await eventually("containerd responds", () => mustExec("ctr", ["version"]), slowRetries);
 
     for (const { archive } of [image, sandboxImage])
       await mustExec("ctr", ["--namespace=k8s.io", "images", "import", archive]);

@@ -1,11 +1,12 @@
 /** A release of the chart, named `etclite`, in a namespace of its own. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { commandsOf } from "../../framework/script-run.ts";
 import type { Values } from "../chart/helm.ts";
-import { type Node, retry } from "./node.ts";
+import { type Node, slowRetries } from "./node.ts";
 
 export interface Pod {
   readonly name: string;
@@ -126,7 +127,7 @@ export class Release {
       );
       return pods;
     };
-    return retry(`${count} Pods are ready`, attempt, 180_000);
+    return eventually(`${count} Pods are ready`, attempt, { ...slowRetries, timeoutMs: 180_000 });
   }
 
   /** Asserts that the cluster has exactly `count` members, all of which vote and are healthy. */

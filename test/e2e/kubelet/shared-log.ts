@@ -1,11 +1,12 @@
 /** A release with `sharedLog.url`, against a PostgreSQL server on the node. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { hostAddress } from "../../framework/containers/host.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { ownerPassword, PostgresServer } from "../../framework/postgres.ts";
 import { runRestoreStep } from "../../framework/restore-procedure.ts";
-import { retry } from "./node.ts";
+import { slowRetries } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
 import { passesProbe, type Release, type Step } from "./release.ts";
 
@@ -36,7 +37,7 @@ export async function sharedLogSteps(release: Release, step: Step): Promise<void
       assert.deepEqual([await passesProbe(pod, "/livez"), await passesProbe(pod, "/readyz")], [true, false]);
 
     await postgres.restart();
-    await retry("the members serve again", assertHasData);
+    await eventually("the members serve again", assertHasData, slowRetries);
     assert.deepEqual(await release.untilReady(3), before);
   });
 
@@ -46,10 +47,14 @@ export async function sharedLogSteps(release: Release, step: Step): Promise<void
 
     postgres.pause();
     await release.run("kubectl scale deployment/etclite --replicas=1");
-    await retry("the Pod is live before it has any data", async () => {
-      const [pod] = await release.pods();
-      assert.deepEqual([pod?.isStarted, pod?.isReady], [true, false]);
-    });
+    await eventually(
+      "the Pod is live before it has any data",
+      async () => {
+        const [pod] = await release.pods();
+        assert.deepEqual([pod?.isStarted, pod?.isReady], [true, false]);
+      },
+      slowRetries,
+    );
 
     postgres.resume();
     await release.untilReady(1);

@@ -1,10 +1,11 @@
 /** An application that writes through the client Service, with a new connection for each write. */
 import assert from "node:assert/strict";
 import type { ConnectionOptions } from "node:tls";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { GrpcClient } from "../../framework/grpc-client.ts";
-import { eventually, withTimeout } from "../../framework/report.ts";
+import { withTimeout } from "../../framework/report.ts";
 import { TestClient } from "../../framework/test-client.ts";
-import { retry } from "./node.ts";
+import { slowRetries } from "./node.ts";
 
 const intervalMs = 100;
 const requestTimeoutMs = 5_000;
@@ -83,10 +84,14 @@ export class Writer {
   /** Asserts that the cluster has every acknowledged write, at its revision. */
   async assertNothingLost(): Promise<void> {
     const expected = [...this.#revisions];
-    const { rows } = await retry("the keys are read", () => {
-      const client = new TestClient(new GrpcClient(this.#url, this.#tls));
-      return client.readAll(0).finally(() => client.close());
-    });
+    const { rows } = await eventually(
+      "the keys are read",
+      () => {
+        const client = new TestClient(new GrpcClient(this.#url, this.#tls));
+        return client.readAll(0).finally(() => client.close());
+      },
+      slowRetries,
+    );
 
     const stored = new Map(rows.map(({ key, modRevision }) => [key, modRevision]));
     assert.deepEqual(

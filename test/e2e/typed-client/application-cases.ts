@@ -1,4 +1,5 @@
 /** The cases of the contract for expiring keys, reads and updates of several keys, pages and contention. */
+
 import {
   ClientError,
   CompactedError,
@@ -9,7 +10,8 @@ import {
   type PageOptions,
   TimeoutError,
 } from "../../../src/client/api/exports.ts";
-import { equal, ok, rejection, until } from "./expect.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { equal, ok, rejection } from "./expect.ts";
 
 export type Cases = Readonly<Record<string, (space: Namespace) => Promise<void>>>;
 
@@ -42,7 +44,7 @@ export const applicationCases: Cases = {
     const first = await leaseOfKey();
     await kv.putJson("k", 2, { ttlSeconds: 600 });
     const second = await leaseOfKey();
-    await until(async () => (await lease.timeToLive(first)) < 0);
+    await eventually("the first lease is revoked", async () => (await lease.timeToLive(first)) < 0);
     ok((await lease.timeToLive(second)) > 500, "the later TTL applies");
     equal((await kv.update("k", () => "3"))?.lease, second);
 
@@ -212,7 +214,7 @@ export const applicationCases: Cases = {
       await using _lock = await space.lock("l");
       keysMax = Math.max(keysMax, await space.kv.count("l/"));
     });
-    await until(async () => (await space.kv.count("l/")) >= 33);
+    await eventually("32 callers wait", async () => (await space.kv.count("l/")) >= 33);
     equal(await space.tryLock("l"), undefined);
     await rejection(space.lock("l", { timeoutMs: 20 }), TimeoutError);
 
@@ -229,7 +231,7 @@ export const slowCases: Cases = {
     await kv.put("kept", "2");
     await kv.put("expiring", "v", { ttlSeconds: 3 });
     equal(await kv.count(""), 2);
-    await until(async () => (await kv.get("expiring")) === undefined);
+    await eventually("the key expires", async () => (await kv.get("expiring")) === undefined);
     equal((await kv.get("kept"))?.value, "2");
   },
 

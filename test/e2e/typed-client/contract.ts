@@ -2,6 +2,7 @@
  * The behaviour of the public client on every transport and server. Each case gets an empty namespace. A name in
  * parentheses is the script in findings/ that records the mistake of another client or a surprise in etcd.
  */
+
 import {
   ClientError,
   CompactedError,
@@ -15,8 +16,9 @@ import {
   TimeoutError,
   type WatchEvent,
 } from "../../../src/client/api/exports.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { applicationCases, type Cases } from "./application-cases.ts";
-import { equal, ok, rejection, take, until } from "./expect.ts";
+import { equal, ok, rejection, take } from "./expect.ts";
 
 const all = { prefix: true } as const;
 const keysOf = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key }) => key);
@@ -27,7 +29,7 @@ const putAll = (space: Namespace, keys: readonly (string | Uint8Array)[]) =>
     .then(...keys.map((key) => op.put(key, "v")))
     .commit();
 const waiters = (space: Namespace, name: string, count: number) =>
-  until(async () => (await space.kv.count(`${name}/`, all)) === count);
+  eventually(`${name} has ${count} keys`, async () => (await space.kv.count(`${name}/`, all)) === count);
 
 const keyValues: Cases = {
   async "stores strings, bytes and JSON"({ kv }) {
@@ -225,7 +227,7 @@ const watches: Cases = {
     const compacted = await space.kv.put("k", "2");
     await space.kv.compact(compacted);
     // A follower may not have applied the compaction yet, in which case it can still replay both events.
-    await until(async () => {
+    await eventually("the watch is compacted", async () => {
       const events = take(await space.watch("k", { startRevision }), 2);
       const error = await events.then(
         () => undefined,
@@ -310,9 +312,9 @@ const coordination: Cases = {
     const registration = await space.register("k", "v");
     const isRestored = async () => registration.isRegistered && (await space.kv.get("k"))?.value === "v";
     await space.kv.delete("k");
-    await until(isRestored);
+    await eventually("the deleted key is restored", isRestored);
     await space.lease.revoke((await space.kv.get("k"))!.lease!);
-    await until(isRestored);
+    await eventually("the revoked key is restored", isRestored);
     await registration.release();
     equal([await space.kv.get("k"), registration.isRegistered], [undefined, false]);
   },

@@ -1,5 +1,4 @@
 /** Assertions for the cases that also run in a browser, which has no `node:assert`. */
-import { pause } from "../../../src/client/waiting.ts";
 
 const show = (value: unknown): string =>
   JSON.stringify(value, (_, item: unknown) => {
@@ -38,9 +37,4 @@ export async function take<T>(items: AsyncIterable<T>, count = Number.POSITIVE_I
   const taken: T[] = [];
   for await (const item of items) if (taken.push(item) === count) break;
   return taken;
-}
-
-/** Polls until `condition` holds. The runner's timeout ends the case if it never does. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await pause(5);
 }

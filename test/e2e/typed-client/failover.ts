@@ -1,4 +1,5 @@
 /** The cases that need a cluster of three members, and `runCase`, which runs any case on any platform. */
+
 import {
   ClientError,
   type ConnectOptions,
@@ -11,9 +12,10 @@ import {
 } from "../../../src/client/api/exports.ts";
 import * as auth from "../../../src/client/methods/auth.ts";
 import { toBytes } from "../../../src/client/text.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { slowCases } from "./application-cases.ts";
 import { contract } from "./contract.ts";
-import { equal, ok, rejection, take, until } from "./expect.ts";
+import { equal, ok, rejection, take } from "./expect.ts";
 
 /** `heal` undoes all others and waits until every member is healthy. */
 export type Fault = "killLeader" | "pauseFollower" | "isolateFollower" | "killQuorum" | "heal";
@@ -47,7 +49,7 @@ async function writeUntil(
 
 /** Repeats a put, whose outcome may be unknown during a fault, until it is acknowledged. */
 const putEventually = (space: Namespace, key: string) =>
-  until(() =>
+  eventually(`${key} is put`, () =>
     space.kv
       .put(key, "v")
       .then(Boolean, (error) => (error instanceof ClientError ? false : Promise.reject(error))),
@@ -83,7 +85,7 @@ export const failover: Readonly<Record<string, Case>> = {
     for (const fault of ["killLeader", "heal", "killLeader", "heal"] as const) {
       await inject(fault);
       const target = events.length + 60;
-      await until(() => events.length >= target);
+      await eventually("the watch receives more events", () => events.length >= target);
     }
     stop.abort();
     await writers;
@@ -116,14 +118,14 @@ export const failover: Readonly<Record<string, Case>> = {
   async "loses its lease and applies no write without a quorum"(space, { inject }) {
     const lease = await space.lease.hold(4);
     const revision = await space.kv.put("k", "before");
-    await until(async () => {
+    await eventually("every member has the key", async () => {
       const copies = await Promise.all([1, 2, 3].map(() => space.kv.get("k", { serializable: true })));
       return copies.every((copy) => copy?.modRevision === revision);
     });
     await inject("killQuorum");
     await lease.lost;
     ok(lease.signal.reason instanceof LeaseLostError, "the reason is a LeaseLostError");
-    await until(() =>
+    await eventually("a read finds no leader", () =>
       space.kv.get("k", { timeoutMs: 500 }).then(
         () => false,
         (error) => /no leader/.test(error.message),
@@ -156,7 +158,7 @@ export const failover: Readonly<Record<string, Case>> = {
     await raw.unary(auth.authEnable, {});
     const connectWith = (options: ConnectOptions) => platform.connect({ ...platform.options, ...options });
     // A follower may not have enabled authentication yet.
-    await until(async () => {
+    await eventually("every member requires authentication", async () => {
       const reads = [1, 2, 3].map(() =>
         raw.unary(auth.userList, {}).then(
           () => false,

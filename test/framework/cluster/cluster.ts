@@ -1,6 +1,7 @@
 /** Launches a cluster of server processes for a test, a suite or a benchmark. */
+
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { freePort } from "../ports.ts";
-import { eventually } from "../report.ts";
 import { ClusterMember, type MemberOptions, type Settings } from "./member.ts";
 import type { PeerNetwork } from "./peer-network.ts";
 import { SmallDisk } from "./small-disk.ts";

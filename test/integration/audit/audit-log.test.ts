@@ -2,11 +2,13 @@
  * Tests that, on every protocol, the audit log records who changed which keys and who was denied, and never
  * records values.
  */
+
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { DescMethod } from "@bufbuild/protobuf";
 import { Cluster, KV, Lease, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import { pathOf } from "../../framework/test-client.ts";
 import {
@@ -126,7 +128,7 @@ describe("audit log", () => {
     await linesOf(Lease.method.leaseGrant, { ID: 254n, TTL: 1n }, "root");
     await linesOf(KV.method.put, { key: bytes("a9"), lease: 254n }, "root");
     texts.length = 0;
-    while (texts.length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+    await eventually("the expiry is logged", () => texts.length > 0);
     const { time, ...line } = JSON.parse(texts[0]!) as Line;
     assert.deepEqual(line, {
       cause: "lease expired",

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { startFromSource } from "../../framework/source-server.ts";
 
 /** Writes a key. The RPC method identifies the writer in the audit log. */
@@ -73,7 +73,7 @@ it("history names the current author after a disk rollback", { timeout: 120_000 
     renameSync(join(dir, "copy"), dataDir);
     server = await startFromSource({ ...options, peerPort });
     await write(server.url, "txn");
-    await waitFor("the record", () => readFileSync(log, "utf8").includes("KV/Txn"));
+    await eventually("the record", () => readFileSync(log, "utf8").includes("KV/Txn"));
     const { out } = await ctl(["history", "k", "-w", "json", "--endpoints", server.url]);
     assert.deepEqual(out.match(/KV\/\w+/g), ["KV/Txn"]);
   } finally {

@@ -12,8 +12,8 @@ import {
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { unavailable } from "../../framework/grpc-client.ts";
 import { encodeRequest, pathOf } from "../../framework/test-client.ts";
 import { bytes, metadataOf, SecuredServer } from "./secured-server.ts";
@@ -63,7 +63,7 @@ describe("a stream", () => {
   it("opened before authentication was enabled ends with a retryable error", slow, async () => {
     server = await SecuredServer.start();
     const { call, messages } = open(Watch.method.watch, [watchOf("a")]);
-    await waitFor("responses", () => messages.length === 1);
+    await eventually("responses", () => messages.length === 1);
     await server.enable();
     root = await server.login("root");
     await assert.rejects(call.ended, { code: unavailable });
@@ -114,7 +114,7 @@ describe("a stream", () => {
         ) {}
       };
       await queued(3);
-      await waitFor("responses", () => streams.every(({ messages }) => messages.length === 1));
+      await eventually("responses", () => streams.every(({ messages }) => messages.length === 1));
       await admin(...command(name));
       // The test client reports a status only when both directions are closed.
       streams[1]!.call.end();
@@ -158,13 +158,13 @@ describe("a stream", () => {
   it("of watches loses only the denied ones, and outlives its token", slow, async () => {
     const { name, token } = await newUser();
     const { call, messages } = open(Watch.method.watch, [watchOf(`${name}/key`), watchOf("shared")], token);
-    await waitFor("responses", () => messages.length === 2);
+    await eventually("responses", () => messages.length === 2);
     server.tokens.invalidateUser(name);
     await server.addRole("unrelated", root);
     await admin("role", "revoke-permission", name, `${name}/`, "--prefix");
     await admin("put", `${name}/key`, "hidden");
     await admin("put", "shared", "visible");
-    await waitFor("responses", () => messages.length === 4);
+    await eventually("responses", () => messages.length === 4);
     call.cancel();
     const [canceled, event] = messages.slice(2) as WatchResponse[];
     assert.deepEqual([canceled!.watchId, canceled!.canceled], [0n, true]);

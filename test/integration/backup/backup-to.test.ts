@@ -11,7 +11,7 @@ import { readCatalog } from "../../../src/backup/catalog.ts";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import type { CtlIo } from "../../../src/cmd/etcdctl/io.ts";
 import { runCtl } from "../../../src/cmd/etcdctl/main.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { startFromSource } from "../../framework/source-server.ts";
 import { TestClient } from "../../framework/test-client.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { requireWritable } from "../../../src/backup/directory-target.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Site, utl } from "../recovery/site.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-backup-checks-"));

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { generateKeyFile } from "../../../src/backup/keys.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 

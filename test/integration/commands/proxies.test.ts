@@ -7,9 +7,9 @@ import { runGrpcProxy } from "../../../src/cmd/grpc-proxy.ts";
 import { gatewayCommands } from "../../../src/cmd/proxy/tcp/gateway.ts";
 import { Etcd } from "../../../src/embed/npm/index.ts";
 import { nameResolver } from "../../../src/lib/runtime/lookup-host.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { trackSignalHandlers } from "./interrupt.ts";
 
 type StartProxy = (args: string[], output: CommandOutput) => Promise<number>;

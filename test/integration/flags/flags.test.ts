@@ -1,6 +1,7 @@
 /**
  * Tests that a server with non-default values for most flags serves requests and ignores none of the flags.
  */
+
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { get } from "node:http";
@@ -8,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { entries } from "../../../src/config/config.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
@@ -154,21 +156,13 @@ describe("a server with many flags", () => {
 
   it("logs slow applies and debug-level messages", async () => {
     await postJson(server.clientPort, "/v3/kv/put", { key: "YQ==", value: "Yg==" });
-    const slow = await until(() =>
-      lines().find(({ request }) => /put:<key:"a" value_size:1>/.test(String(request))),
-    );
+    const findLine = () => lines().find(({ request }) => /put:<key:"a" value_size:1>/.test(String(request)));
+    await eventually("the slow apply is logged", () => findLine() !== undefined);
+    const slow = findLine()!;
     assert.equal(slow["msg"], "apply request took too long");
     assert.equal(slow["level"], "warn");
     assert.equal(slow["expected-duration"], "1µs");
     assert.ok(lines().some(({ msg }) => msg === "Skipping defragmentation"));
     assert.ok(existsSync(logFile()));
   });
-
-  async function until<T>(poll: () => T | undefined): Promise<T> {
-    for (;;) {
-      const found = poll();
-      if (found !== undefined) return found;
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  }
 });

@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { EtcdCluster } from "../../../src/embed/cluster/cluster.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { repository } from "../../framework/paths.ts";
-import { eventually } from "../../framework/report.ts";
 
 const page = readFileSync(join(repository, "docs/internals/timers.md"), "utf8");
 const rows = page.split("\n").filter((line) => line.startsWith("|"));

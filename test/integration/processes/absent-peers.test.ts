@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster, flagsOf } from "../../framework/cluster/cluster.ts";
-import { until } from "../../framework/report.ts";
 
 describe("a member whose peers never start", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
@@ -17,7 +17,11 @@ describe("a member whose peers never start", () => {
     const { members } = await Cluster.create({ dir, size: 2 });
     const member = members[0]!;
     member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));
-    await until("it is listening", () => member.log().includes('"now serving peer/client/metrics"'));
+    await eventually(
+      "it is listening",
+      () => member.log().includes('"now serving peer/client/metrics"'),
+      despiteErrors,
+    );
     const responses = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);
     assert.deepEqual(await Promise.all(responses), [200, 503]);
     await member.stop();

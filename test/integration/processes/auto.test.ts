@@ -12,10 +12,10 @@ import { encodeJoinRequest } from "../../../src/api/peer/join-messages.ts";
 import { restoreDataDir } from "../../../src/cmd/etcdutl/restore-data-dir.ts";
 import type { ClusterId } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { tokenDigest } from "../../../src/replication/raft/auto/protocol.ts";
 import { Cluster, flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { until } from "../../framework/report.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-auto-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -53,8 +53,10 @@ it("hosts cloned from one image form one cluster", { timeout: 180_000 }, async (
   for (const copy of [two, three]) cpSync(one.dataDir, copy.dataDir, { recursive: true });
   const flags = flagsOf(members, auto);
   two.start(flags);
-  await until("the copy waits", () =>
-    two.log().includes("the data directory belongs to member one, which does not respond"),
+  await eventually(
+    "the copy waits",
+    () => two.log().includes("the data directory belongs to member one, which does not respond"),
+    despiteErrors,
   );
   three.start(flags);
   one.start(flags);
@@ -85,10 +87,14 @@ it("a member rejoins with the same flags after losing its data and after being r
 
   const { header } = await two.post<{ header: { member_id: string } }>("maintenance/status");
   // Members count as unhealthy for the first few seconds after connecting.
-  await until("the member is removed", async () => {
-    await one.post("cluster/member/remove", { ID: header.member_id });
-    return true;
-  });
+  await eventually(
+    "the member is removed",
+    async () => {
+      await one.post("cluster/member/remove", { ID: header.member_id });
+      return true;
+    },
+    despiteErrors,
+  );
   assert.equal(await two.exited, 0);
   two.start(flags);
   await two.ready();
@@ -108,25 +114,33 @@ it("a member without data logs which leader cannot admit it and how to fix that"
   for (const member of members) member.start(flags);
   await Promise.all(members.map((member) => member.ready()));
   // Members count as unhealthy for the first few seconds after connecting.
-  await until("the member is added", async () => {
-    await one.post("cluster/member/add", { peerURLs: [plain.peerUrl] });
-    return true;
-  });
+  await eventually(
+    "the member is added",
+    async () => {
+      await one.post("cluster/member/add", { peerURLs: [plain.peerUrl] });
+      return true;
+    },
+    despiteErrors,
+  );
   plain.start(flagsOf([...members, plain], ["--initial-cluster-state=existing"]));
   await plain.ready();
-  await until("the new member is the leader", async () => {
-    const { header } = await plain.post<{ header: { member_id: string } }>("maintenance/status");
-    const leader = await leaderOf([...members, plain]);
-    if (leader !== plain)
-      await leader.post("maintenance/transfer-leadership", { targetID: header.member_id });
-    return leader === plain;
-  });
+  await eventually(
+    "the new member is the leader",
+    async () => {
+      const { header } = await plain.post<{ header: { member_id: string } }>("maintenance/status");
+      const leader = await leaderOf([...members, plain]);
+      if (leader !== plain)
+        await leader.post("maintenance/transfer-leadership", { targetID: header.member_id });
+      return leader === plain;
+    },
+    despiteErrors,
+  );
   await two.kill();
   rmSync(two.dataDir, { recursive: true });
   two.start(flags);
   const advice =
     /"why":"plain is the leader and runs without [^"]* etclite ctl move-leader ([0-9a-f]+) --endpoints=([^"]+)"/;
-  await until("the advice is logged", () => advice.test(two.log()));
+  await eventually("the advice is logged", () => advice.test(two.log()), despiteErrors);
   const [, id, url] = advice.exec(two.log())!;
   assert.equal(url, plain.url);
   await plain.post("maintenance/transfer-leadership", { targetID: String(BigInt(`0x${id}`)) });
@@ -144,13 +158,19 @@ it("members that run separate clusters fail /readyz and report split brain", {
   await Promise.all(members.map((member) => member.ready().then(() => member.stop())));
   for (const member of members) member.start(flagsOf(members, [...auto, "--force-new-cluster"]));
   for (const member of members) {
-    await until("/readyz fails", async () =>
-      (await get(member, "/readyz")).includes("[-]split_brain failed"),
+    await eventually(
+      "/readyz fails",
+      async () => (await get(member, "/readyz")).includes("[-]split_brain failed"),
+      despiteErrors,
     );
     assert.match(await get(member, "/metrics"), /^etclite_split_brain 1$/m);
     assert.match(await get(member, "/health"), /SPLIT BRAIN/);
     assert.equal(await get(member, "/livez"), "ok\n");
-    await until("it is logged", () => /"level":"error".*"split brain: /.test(member.log()));
+    await eventually(
+      "it is logged",
+      () => /"level":"error".*"split brain: /.test(member.log()),
+      despiteErrors,
+    );
   }
 });
 

@@ -13,6 +13,7 @@ import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk.ts";
 import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { corruptLogRow, logRows } from "../../../src/storage/backend/testing/edit-rows.ts";
 import { SegmentCursor } from "../../../src/storage/wal/entry-cursor.ts";
@@ -20,7 +21,6 @@ import { EntriesGoneError } from "../../../src/storage/wal/entry-runs.ts";
 import { verifyWal } from "../../../src/storage/wal/verify.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { freePort } from "../../framework/ports.ts";
-import { until } from "../../framework/report.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-corrupt-member-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -264,8 +264,10 @@ describe("a single member", () => {
     const backupTo = join(root, "backup");
     const intact = readFileSync(member.database);
     await member.start({ backupTo, backupDelayMs: 100 });
-    await until("the backup has a snapshot", async () =>
-      /^etclite_backup_newest_timestamp_seconds [1-9]/m.test(await member.get("/metrics")),
+    await eventually(
+      "the backup has a snapshot",
+      async () => /^etclite_backup_newest_timestamp_seconds [1-9]/m.test(await member.get("/metrics")),
+      despiteErrors,
     );
     await member.stop();
     member.replace("value of bad", "value of BAD");
@@ -281,7 +283,10 @@ describe("a single member", () => {
     const restored = new Member("restored");
     const restore = () =>
       utl("restore", "--from", backupTo, "--data-dir", restored.dataDir, "--to-revision", "8");
-    await until("the backup has the last write", () => restore().then(() => true), 30_000);
+    await eventually("the backup has the last write", () => restore().then(() => true), {
+      retryOnError: true,
+      timeoutMs: 30_000,
+    });
     await member.stop();
 
     // Simulate a crash before these writes reached the database, after which the row is readable again.
@@ -311,10 +316,11 @@ describe("a single member", () => {
     const get = (path: string) => fetch(`${halted.url}${path}`).then((response) => response.text());
     halted.start([]);
     try {
-      await until(
+      await eventually(
         "the member halts",
         async () =>
           /^etclite_backend_corrupt 1$/m.test(await get("/metrics")) && /halted/.test(await get("/health")),
+        despiteErrors,
       );
       assert.equal(await get("/livez"), "ok\n");
       assert.match(await get("/readyz"), /data_corruption failed/);
@@ -336,13 +342,16 @@ describe("a single member", () => {
     const halted = await ClusterMember.create("unreadable", { dir: root });
     halted.start([]);
     try {
-      await until("the member halts", () => /member halted by corruption/.test(halted.log()));
-      writeFileSync(member.database, intact);
-      await until(
-        "it serves",
-        async () => (await halted.post("kv/range", key("a")))["count"] === "1",
-        60_000,
+      await eventually(
+        "the member halts",
+        () => /member halted by corruption/.test(halted.log()),
+        despiteErrors,
       );
+      writeFileSync(member.database, intact);
+      await eventually("it serves", async () => (await halted.post("kv/range", key("a")))["count"] === "1", {
+        retryOnError: true,
+        timeoutMs: 60_000,
+      });
     } finally {
       await halted.kill();
     }
@@ -384,11 +393,14 @@ describe("a single member", () => {
     await member.call("kv/deleterange", key("bad"));
     await assert.rejects(member.call("maintenance/defragment"), /^Error: 14 .*failed to read its database/);
     await member.call("kv/put", put("d", "x".repeat(200_000)));
-    await until("writes are rejected", () =>
-      member.call("kv/put", put("e", "x".repeat(200_000))).then(
-        () => false,
-        (error: Error) => /accepts no more writes/.test(error.message),
-      ),
+    await eventually(
+      "writes are rejected",
+      () =>
+        member.call("kv/put", put("e", "x".repeat(200_000))).then(
+          () => false,
+          (error: Error) => /accepts no more writes/.test(error.message),
+        ),
+      despiteErrors,
     );
     const expected = await member.keys();
     await member.stop();

@@ -8,10 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { rewriteRow } from "../../../src/storage/backend/testing/edit-rows.ts";
 import { Cluster, flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { until } from "../../framework/report.ts";
 
 interface AlarmResponse {
   readonly alarms?: readonly { readonly memberID: string; readonly alarm: string }[];
@@ -78,17 +78,21 @@ describe("a member with altered data", () => {
       await members[0]!.post("kv/compaction", { revision: header.revision, physical: true });
     };
     await compact();
-    await until("CORRUPT is raised for that member", async () => {
-      const [found] = await alarmsOf(members[0]!);
-      if (found?.memberID !== undefined) return true;
-      // Two hashes give no majority. This happens on a loaded host when the third member has not compacted
-      // yet.
-      if (found) {
-        await members[0]!.post("maintenance/alarm", { action: "DEACTIVATE", alarm: "CORRUPT" });
-        await compact();
-      }
-      return false;
-    });
+    await eventually(
+      "CORRUPT is raised for that member",
+      async () => {
+        const [found] = await alarmsOf(members[0]!);
+        if (found?.memberID !== undefined) return true;
+        // Two hashes give no majority. This happens on a loaded host when the third member has not compacted
+        // yet.
+        if (found) {
+          await members[0]!.post("maintenance/alarm", { action: "DEACTIVATE", alarm: "CORRUPT" });
+          await compact();
+        }
+        return false;
+      },
+      despiteErrors,
+    );
     const raised = [{ memberID: alteredId, alarm: "CORRUPT" }];
     for (const member of members) assert.deepEqual(await alarmsOf(member), raised);
   });
@@ -107,16 +111,20 @@ describe("a member with altered data", () => {
     assert.equal(kvs[0]?.value, btoa("value"));
     // The next check raises the alarm again, which on a slow host can happen before the write.
     const disarm = { action: "DEACTIVATE", memberID: alteredId, alarm: "CORRUPT" };
-    await until("a write is accepted after the alarm is disarmed", async () => {
-      await member.post("maintenance/alarm", disarm);
-      return member.postPut("key1", "again").then(
-        () => true,
-        (error: Error) => {
-          assert.match(error.message, /^etcdserver: corrupt cluster$/);
-          return false;
-        },
-      );
-    });
+    await eventually(
+      "a write is accepted after the alarm is disarmed",
+      async () => {
+        await member.post("maintenance/alarm", disarm);
+        return member.postPut("key1", "again").then(
+          () => true,
+          (error: Error) => {
+            assert.match(error.message, /^etcdserver: corrupt cluster$/);
+            return false;
+          },
+        );
+      },
+      despiteErrors,
+    );
   });
 
   it("is detected by --corrupt-check-time when it is the leader and runs the check", slow, async () => {
@@ -124,19 +132,25 @@ describe("a member with altered data", () => {
     for (const member of members)
       member.start(flagsOf(members, member === altered ? [...quick, "--corrupt-check-time=300ms"] : quick));
     const [healthy] = members.filter((member) => member !== altered) as [ClusterMember];
-    await until("all alarms are cleared and the altered member is the leader", async () => {
-      await healthy.post("maintenance/alarm", { action: "DEACTIVATE", memberID: "0", alarm: "CORRUPT" });
-      await healthy.post("maintenance/alarm", {
-        action: "DEACTIVATE",
-        memberID: alteredId,
-        alarm: "CORRUPT",
-      });
-      const leader = await leaderOf(members);
-      if (leader !== altered) await leader.post("maintenance/transfer-leadership", { targetID: alteredId });
-      return leader === altered;
-    });
-    await until("CORRUPT is raised for it", async () =>
-      (await alarmsOf(healthy)).some(({ memberID }) => memberID === alteredId),
+    await eventually(
+      "all alarms are cleared and the altered member is the leader",
+      async () => {
+        await healthy.post("maintenance/alarm", { action: "DEACTIVATE", memberID: "0", alarm: "CORRUPT" });
+        await healthy.post("maintenance/alarm", {
+          action: "DEACTIVATE",
+          memberID: alteredId,
+          alarm: "CORRUPT",
+        });
+        const leader = await leaderOf(members);
+        if (leader !== altered) await leader.post("maintenance/transfer-leadership", { targetID: alteredId });
+        return leader === altered;
+      },
+      despiteErrors,
+    );
+    await eventually(
+      "CORRUPT is raised for it",
+      async () => (await alarmsOf(healthy)).some(({ memberID }) => memberID === alteredId),
+      despiteErrors,
     );
     assert.deepEqual(await alarmsOf(healthy), [{ memberID: alteredId, alarm: "CORRUPT" }]);
   });
@@ -145,11 +159,15 @@ describe("a member with altered data", () => {
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members) member.start(flagsOf(members, [...quick, "--corrupt-check-time=300ms"]));
     // Do not wait for all members to be healthy: one that starts late may find the alarm already raised.
-    await until("CORRUPT is raised", async () =>
-      (await alarmsOf(members[0]!)).some(({ alarm }) => alarm === "CORRUPT"),
+    await eventually(
+      "CORRUPT is raised",
+      async () => (await alarmsOf(members[0]!)).some(({ alarm }) => alarm === "CORRUPT"),
+      despiteErrors,
     );
-    await until("the check logs the mismatch", () =>
-      members.some((member) => member.log().includes("same compact revision then hashes must match")),
+    await eventually(
+      "the check logs the mismatch",
+      () => members.some((member) => member.log().includes("same compact revision then hashes must match")),
+      despiteErrors,
     );
   });
 });

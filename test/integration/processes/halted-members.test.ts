@@ -5,11 +5,11 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, httpPost } from "../../framework/http.ts";
-import { until } from "../../framework/report.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-halted-"));
@@ -36,37 +36,51 @@ it("a halted member is absent while a peer serves, and open once all have halted
   const squatter = createServer((socket) => socket.destroy());
   try {
     await halt(cluster, first);
-    await until("a peer lists the problem", async () =>
-      (await httpGet(second.clientPort, "/metrics")).body.includes('etclite_problems{kind="absent"'),
+    await eventually(
+      "a peer lists the problem",
+      async () =>
+        (await httpGet(second.clientPort, "/metrics")).body.includes('etclite_problems{kind="absent"'),
+      despiteErrors,
     );
-    await until("the port is closed", () =>
-      httpGet(first.clientPort, "/livez").then(
-        () => false,
-        ({ code }) => code === "ECONNREFUSED",
-      ),
+    await eventually(
+      "the port is closed",
+      () =>
+        httpGet(first.clientPort, "/livez").then(
+          () => false,
+          ({ code }) => code === "ECONNREFUSED",
+        ),
+      despiteErrors,
     );
 
     const { binary, leadingArgs = [] } = sourceCommand();
-    await until("`ctl status` has the reason", async () => {
-      const { stdout } = await exec(binary, [
-        ...leadingArgs,
-        "ctl",
-        `--endpoints=${cluster.urls.join()}`,
-        "status",
-      ]);
-      return (
-        /^n1: has closed its client ports, because it is halted by corruption/m.test(stdout) &&
-        !stdout.includes("nothing listens")
-      );
-    });
+    await eventually(
+      "`ctl status` has the reason",
+      async () => {
+        const { stdout } = await exec(binary, [
+          ...leadingArgs,
+          "ctl",
+          `--endpoints=${cluster.urls.join()}`,
+          "status",
+        ]);
+        return (
+          /^n1: has closed its client ports, because it is halted by corruption/m.test(stdout) &&
+          !stdout.includes("nothing listens")
+        );
+      },
+      despiteErrors,
+    );
 
     await once(squatter.listen(first.clientPort, "127.0.0.1"), "listening");
     await Promise.all([halt(cluster, second), halt(cluster, third)]);
-    await until("it finds its port in use", () => first.log().includes("failed to reopen the client ports"));
+    await eventually(
+      "it finds its port in use",
+      () => first.log().includes("failed to reopen the client ports"),
+      despiteErrors,
+    );
     squatter.close();
 
     for (const member of cluster.members)
-      await until(`${member.name} reports its error`, () => reportsHalt(member));
+      await eventually(`${member.name} reports its error`, () => reportsHalt(member), despiteErrors);
   } finally {
     if (squatter.listening) squatter.close();
     await cluster.close();

@@ -7,9 +7,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { until } from "../../framework/report.ts";
 
 interface Status {
   readonly header: { readonly revision: string; readonly member_id: string };
@@ -77,10 +77,14 @@ it("a member with --auto-compaction-near-quota accepts unlimited writes to one k
   // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
   // itself.
   for (let i = 0; i < 2 * 64; i++) {
-    await until("the next write is accepted", async () => {
-      await member.postPut("key", `${i} ${"v".repeat(8_000)}`);
-      return true;
-    });
+    await eventually(
+      "the next write is accepted",
+      async () => {
+        await member.postPut("key", `${i} ${"v".repeat(8_000)}`);
+        return true;
+      },
+      despiteErrors,
+    );
   }
   const { alarms } = await member.post<{ alarms?: unknown[] }>("maintenance/alarm", { action: "GET" });
   assert.deepEqual(alarms ?? [], []);

@@ -8,8 +8,9 @@ import { snapshot, status } from "../../../src/client/methods/maintenance.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
 import { startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
 import { validateFlags } from "../../../src/cmd/proxy/grpc/settings.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { metricIn, proxyFlagsFrom, waitUntil, withProxy } from "./with-proxy.ts";
+import { metricIn, proxyFlagsFrom, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
@@ -132,10 +133,14 @@ describe("the gRPC proxy", () => {
       assert.deepEqual(await urls(), [["127.0.0.1:42001"]]);
       const key = bytes("proxies/127.0.0.1:42001");
       let value = "";
-      await waitUntil("the registration", async () => {
-        value = text((await direct.unary(range, { key })).kvs[0]?.value);
-        return value !== "";
-      });
+      await eventually(
+        "the registration",
+        async () => {
+          value = text((await direct.unary(range, { key })).kvs[0]?.value);
+          return value !== "";
+        },
+        { retryOnError: true },
+      );
       const { Op, Addr, Metadata } = JSON.parse(value) as Record<string, unknown>;
       assert.deepEqual(
         [Op, Addr, typeof JSON.parse(String(Metadata)).name],
@@ -143,10 +148,10 @@ describe("the gRPC proxy", () => {
       );
       const another = { Op: 0, Addr: "10.0.0.1:1", Metadata: '{"name":"other"}' };
       await direct.unary(put, { key: bytes("proxies/10.0.0.1:1"), value: bytes(JSON.stringify(another)) });
-      await waitUntil("the other proxy", async () => (await urls()).length === 2);
+      await eventually("the other proxy", async () => (await urls()).length === 2, { retryOnError: true });
       await proxy.stop(0);
       const isGone = async () => (await direct.unary(range, { key })).count === 0n;
-      await waitUntil("the registration to be removed", isGone);
+      await eventually("the registration to be removed", isGone, { retryOnError: true });
     });
   });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { decode, encode } from "../../../src/codec/messages.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { GrpcClient } from "../../framework/grpc-client.ts";
 import { withProxy } from "./with-proxy.ts";
 
@@ -32,17 +32,17 @@ describe("watches of different users through the proxy", () => {
           token,
         });
         call.send(encode("WatchRequest", { create_request: { key: Buffer.from("k") } }));
-        await waitFor("the watch", () => responses.length === 1);
+        await eventually("the watch", () => responses.length === 1);
         return { call, responses };
       };
       try {
         const [root, alice] = [await watchAs("root"), await watchAs("alice")];
         await admin("put", "k", "before");
-        await waitFor("the first event", () => alice.responses.length === 2);
+        await eventually("the first event", () => alice.responses.length === 2);
         await admin("user", "delete", "alice");
         await admin("put", "k", "after");
         await assert.rejects(alice.call.ended, /permission denied/);
-        await waitFor("the second event", () => root.responses.length === 3);
+        await eventually("the second event", () => root.responses.length === 3);
         assert.equal(alice.responses.length, 2);
       } finally {
         client.close();

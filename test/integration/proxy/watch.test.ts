@@ -6,7 +6,7 @@ import { compact, deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from "../../../src/codec/gen/plain.ts";
 import type { PlainInit } from "../../../src/codec/services.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { metricIn, type ProxyFixture, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -77,13 +77,13 @@ describe("watches through the proxy", () => {
       const last = await set(client, "a", "last");
       for (const stream of watches) await readWithoutDuplicates(stream, last);
 
-      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 1);
+      await eventually("the watches to coalesce", () => watchersAtServer(fixture) === 1);
       assert.equal(streamsAtServer(fixture), 1);
       const { text: metrics } = await get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 99);
       assert.ok(metricIn(metrics, "etcd_grpc_proxy_events_coalescing_total") >= 99);
       for (const stream of watches) stream.cancel();
-      await waitFor(
+      await eventually(
         "the watches to coalesce",
         () => watchersAtServer(fixture) === 0 && streamsAtServer(fixture) === 0,
       );
@@ -102,7 +102,7 @@ describe("watches through the proxy", () => {
       await set(client, "k", "3");
       assert.deepEqual(await events(old.stream, 1), ["k=3"]);
       assert.deepEqual(await events(now.stream, 1), ["k=3"]);
-      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 1);
+      await eventually("the watches to coalesce", () => watchersAtServer(fixture) === 1);
       await client.unary(deleteRange, { key: bytes("k") });
       assert.deepEqual(await events(old.stream, 1), ["-k"]);
       assert.deepEqual(await events(now.stream, 1), ["-k"]);
@@ -116,7 +116,7 @@ describe("watches through the proxy", () => {
       const now = await openWatch(client, { key: bytes("k") });
       const old = await openWatch(client, { key: bytes("k"), start_revision: first });
       assert.deepEqual(await events(old.stream, 1), ["k=1"]);
-      await waitFor("one watch", () => watchersAtServer(fixture) === 1);
+      await eventually("one watch", () => watchersAtServer(fixture) === 1);
       await set(client, "k", "2");
       assert.deepEqual(await events(old.stream, 1), ["k=2"]);
       assert.deepEqual(await events(now.stream, 1), ["k=2"]);
@@ -129,7 +129,7 @@ describe("watches through the proxy", () => {
       await set(client, "k", "0");
       const all = await openWatch(client, { key: bytes("k"), prev_kv: true });
       const deletes = await openWatch(client, { key: bytes("k"), filters: [0] });
-      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 2);
+      await eventually("the watches to coalesce", () => watchersAtServer(fixture) === 2);
       await set(client, "k", "1");
       await client.unary(deleteRange, { key: bytes("k") });
       const { events: seen } = await next(all.stream);
@@ -204,7 +204,7 @@ describe("watches through the proxy", () => {
       for (let i = 0; i < count; i++) revision = await set(client, "k", value);
       assert.equal((await quickly).length, count);
       // The slow watcher has been detached from the broadcast until its client reads.
-      await waitFor("the watches to coalesce", () => proxy.watches.counts.broadcasts === 1);
+      await eventually("the watches to coalesce", () => proxy.watches.counts.broadcasts === 1);
       const { text: metrics } = await fixture.get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 0);
       const revisions: bigint[] = [];

@@ -66,15 +66,3 @@ export function metricIn(text: string, name: string): number {
   if (line === undefined) throw new Error(`metric ${name} not found`);
   return Number(line.slice(name.length + 1));
 }
-
-/** Timeout for any condition, generous enough for a loaded host. */
-const waitTimeoutMs = 60_000;
-
-/** Polls until a condition is true. A rejection counts as false. */
-export async function waitUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + waitTimeoutMs;
-  while (!(await condition().catch(() => false))) {
-    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}

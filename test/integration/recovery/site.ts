@@ -16,7 +16,7 @@ import { revisionOf } from "../../../src/backup/compare.ts";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { Etcd, type EtcdOptions } from "../../../src/embed/npm/index.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 
 export class Site {
   readonly dir: string;

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { keysOf, runPrinted, Site, utl } from "./site.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stale-"));

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../../src/codec/messages.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { clientFrame, WebSocketClient } from "../../../src/transport/testing/web-socket-client.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
 
@@ -90,7 +90,7 @@ describe("a caller without an identity", () => {
       socket.write(
         `POST ${path} HTTP/1.1\r\nHost: a\r\nContent-Type: ${type}\r\nContent-Length: 1000000\r\n\r\n`,
       );
-      await waitFor("the rejection", () => /user(%20| )name(%20| )is(%20| )empty/.test(response));
+      await eventually("the rejection", () => /user(%20| )name(%20| )is(%20| )empty/.test(response));
       socket.destroy();
     });
   }
@@ -115,9 +115,9 @@ describe("an incomplete WebSocket message", () => {
     it(`is charged until the connection closes: ${name}`, async () => {
       const client = await WebSocketClient.open(server.port, "/v3/kv/put");
       client.send(bytes);
-      await waitFor("the charge", () => server.ports.heldRequestBytes >= heldBytesMin);
+      await eventually("the charge", () => server.ports.heldRequestBytes >= heldBytesMin);
       client.socket.destroy();
-      await waitFor("the release", () => server.ports.heldRequestBytes === 0);
+      await eventually("the release", () => server.ports.heldRequestBytes === 0);
     });
   }
 
@@ -157,7 +157,7 @@ describe("a connection with too many watchers", () => {
     greedy.data(1, create, false);
     assert.equal(await reasonOf(greedy, 104), "");
     for (const client of [greedy, other]) client.reset(1);
-    await waitFor("all memory to be released", () => server.ports.heldRequestBytes === 0);
+    await eventually("all memory to be released", () => server.ports.heldRequestBytes === 0);
   });
 });
 
@@ -180,7 +180,7 @@ describe("a connection with more lock waiters than the request budget has stream
     assert.equal((await call(client, "/v3lockpb.Lock/Unlock", encode("UnlockRequest", holder))).error, "");
     assert.equal((await client.response(waiters.shift()!)).trailers["grpc-status"], "0");
     for (const id of waiters) client.reset(id);
-    await waitFor(
+    await eventually(
       "all memory to be released",
       () => server.ports.heldRequestBytes === 0 && memory.keptBytes === idleBytes,
     );

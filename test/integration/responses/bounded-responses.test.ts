@@ -20,8 +20,8 @@ import {
   TxnRequestSchema,
   WatchRequestSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
 
 const rangePath = "/etcdserverpb.KV/Range";
@@ -117,7 +117,7 @@ describe("unread responses", () => {
       // Cancelled calls leave the queue.
       const waiting = server.ports.sendBudget.waitingCalls;
       for (let i = calls - 10; i < calls; i++) client.reset(2 * i + 1);
-      await waitFor(
+      await eventually(
         "ten calls to leave the queue",
         () => server.ports.sendBudget.waitingCalls === waiting - 10,
       );
@@ -130,7 +130,7 @@ describe("unread responses", () => {
         assert.ok(body.length > bodyBytesMin);
       }
       client.destroy();
-      await waitFor(
+      await eventually(
         "all memory to be released",
         () => server.usedBytes === 0 && server.server.machine.scheduler.active === 0,
       );
@@ -141,7 +141,7 @@ describe("unread responses", () => {
     const client = await server.stalledClient();
     const message = rangeMessage(all("a"));
     for (let i = 0; i < 30; i++) client.unary(2 * i + 1, rangePath, message);
-    await waitFor("calls to wait", () => server.ports.sendBudget.waitingCalls > 0);
+    await eventually("calls to wait", () => server.ports.sendBudget.waitingCalls > 0);
     const id = 61;
     client.call(id, rangePath, [["grpc-timeout", "50m"]]);
     const prefix = Buffer.alloc(5);
@@ -149,7 +149,7 @@ describe("unread responses", () => {
     client.data(id, Buffer.concat([prefix, message]), true);
     assert.equal((await client.response(id)).trailers["grpc-status"], "4");
     client.destroy();
-    await waitFor(
+    await eventually(
       "all memory to be released",
       () => server.usedBytes === 0 && server.server.machine.scheduler.active === 0,
     );
@@ -162,16 +162,16 @@ describe("unread responses", () => {
     const calls = 20;
     // A stream always stops in the middle of its read. A unary read may finish first, or wait before it starts.
     client.unary(1, "/etcdserverpb.KV/RangeStream", rangeMessage(all("l")));
-    await waitFor("the stream to block", () => server.ports.sendBudget.pendingBytes > 0);
+    await eventually("the stream to block", () => server.ports.sendBudget.pendingBytes > 0);
     for (let i = 1; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
-    await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls > 0);
+    await eventually("reads to block", () => server.ports.sendBudget.waitingCalls > 0);
     await compact();
     server.read(client);
     const codes = new Set<string | undefined>();
     for (let i = 0; i < calls; i++) codes.add((await client.response(2 * i + 1)).trailers["grpc-status"]);
     assert.deepEqual([...codes], ["11", "0"]);
     client.destroy();
-    await waitFor("all memory to be released", () => server.usedBytes === 0 && scheduler.active === 0);
+    await eventually("all memory to be released", () => server.usedBytes === 0 && scheduler.active === 0);
   });
 
   it("use bounded memory: watches", async () => {
@@ -188,18 +188,18 @@ describe("unread responses", () => {
         false,
       );
     }
-    await waitFor("all watches", () => server.server.watchHub.counts.watchers === streams);
+    await eventually("all watches", () => server.server.watchHub.counts.watchers === streams);
     const keys = 400;
     await server.fill("w", keys);
-    await waitFor("watchers to be notified", () => !server.server.watchHub.hasWork);
+    await eventually("watchers to be notified", () => !server.server.watchHub.hasWork);
     assert.ok(server.usedBytes <= 4 * limits.connectionBytes, `${server.usedBytes} bytes`);
     server.read(client);
-    await waitFor("all events", () => {
+    await eventually("all events", () => {
       for (let i = 0; i < streams; i++) if (client.bodyOf(2 * i + 1).length < keys * 1000) return false;
       return true;
     });
     client.destroy();
-    await waitFor("all memory to be released", () => server.usedBytes === 0);
+    await eventually("all memory to be released", () => server.usedBytes === 0);
   });
 
   const ranges = Array.from({ length: 8 }, () => all("l"));
@@ -227,9 +227,12 @@ describe("unread responses", () => {
       socket.write(`POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: ${type}\r\n`);
       socket.write(`Content-Length: ${body.length}\r\n\r\n`);
       socket.write(body);
-      await waitFor("the response to be buffered", () => server.usedBytes > 8 * largeRows * largeValueBytes);
+      await eventually(
+        "the response to be buffered",
+        () => server.usedBytes > 8 * largeRows * largeValueBytes,
+      );
       socket.destroy();
-      await waitFor("all memory to be released", () => server.usedBytes === 0);
+      await eventually("all memory to be released", () => server.usedBytes === 0);
     });
   }
 
@@ -240,17 +243,19 @@ describe("unread responses", () => {
     // One client has received a part of its response, and the other not even the prefix.
     for (const client of slow) client.unary(1, rangePath, message);
     slow[0]!.windowUpdate(1, 50_000);
-    await waitFor("both responses", () => slow.every(({ frames }) => frames.some(({ type }) => type === 1)));
+    await eventually("both responses", () =>
+      slow.every(({ frames }) => frames.some(({ type }) => type === 1)),
+    );
     await server.fill("l", 1, 5);
-    await waitFor("the memory to be taken back", () => server.usedBytes < limits.serverBytes);
+    await eventually("the memory to be taken back", () => server.usedBytes < limits.serverBytes);
     await compact({ isUrgent: false });
     for (const client of slow) {
       server.read(client);
       assert.ok((await client.response(1)).body.equals(expected));
     }
     const { backend, store } = server.server.machine.storage;
-    await waitFor("the compaction", () => backend.position.compactedRevision === store.compactRevision);
-    await waitFor("all memory to be released", () => server.usedBytes === 0);
+    await eventually("the compaction", () => backend.position.compactedRevision === store.compactRevision);
+    await eventually("all memory to be released", () => server.usedBytes === 0);
   });
 
   it("are never in memory as a whole if they exceed the budget, and end at an urgent compaction", async () => {

@@ -7,12 +7,12 @@ import { createHttpHandler } from "../../../src/api/http/app.ts";
 import { maxReceiveBytes, testHttpOptions } from "../../../src/api/http/testing/test-app.ts";
 import { PutRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { EtcdServerSettings } from "../../../src/server/server-options.ts";
 import type { SendLimits } from "../../../src/transport/admission/send-budget.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { startTestServer, testSettings } from "../../framework/test-server.ts";
 
 const KiB = 1024;
@@ -117,7 +117,7 @@ export class BoundedServer {
   /** Waits until each of `calls` calls to `path` has either been handled or is waiting for send budget. */
   async waitUntilIdle(path: string, calls: number): Promise<void> {
     const { handled } = this.ports.methods.get(path)!.counters;
-    await waitFor(
+    await eventually(
       `${calls} calls of ${path}`,
       () => handled[0]! + this.ports.sendBudget.waitingCalls === calls,
     );

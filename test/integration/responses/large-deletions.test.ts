@@ -11,8 +11,8 @@ import {
   WatchResponseSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { bytesOf, encodeRequest, pathOf, TestClient } from "../../framework/test-client.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
 
@@ -87,7 +87,7 @@ describe("a deletion that exceeds the send budget", () => {
             `${fragment} ${events.length} ${digest(toBinary(WatchResponseSchema, { ...response, header: undefined }))}`,
           );
       });
-      await waitFor("the watches", () => created === watches.length);
+      await eventually("the watches", () => created === watches.length);
 
       const success = [put("l"), remove({ key: all.key, rangeEnd: bytesOf("kz") }), put("kz")];
       await client.call(KV.method.txn, { success });
@@ -96,7 +96,7 @@ describe("a deletion that exceeds the send budget", () => {
       await Promise.race([progressed.promise, call.ended]);
       call.cancel();
 
-      await waitFor("the release of all pins", () => server.server.store.pins.oldest! >= deletionRevision);
+      await eventually("the release of all pins", () => server.server.store.pins.oldest! >= deletionRevision);
       return received;
     }
 
@@ -110,13 +110,13 @@ describe("a deletion that exceeds the send budget", () => {
     await client.call(KV.method.deleteRange, all);
     const raw = await server.stalledClient();
     watch(raw, [{ ...all, prevKv: true, startRevision: BigInt(deletionRevision) }]);
-    await waitFor("the first events", () => server.usedBytes > 100 * KiB);
+    await eventually("the first events", () => server.usedBytes > 100 * KiB);
 
     await client.call(KV.method.compact, { revision: BigInt(await client.put("later", "")) });
     assert.ok(server.usedBytes < 512 * KiB, `${server.usedBytes} bytes are held`);
 
     server.read(raw);
-    await waitFor(
+    await eventually(
       "the last event",
       () => raw.bodyOf(1).length > keyCount * valueBytes && server.usedBytes === 0,
     );
@@ -138,15 +138,17 @@ describe("a deletion that exceeds the send budget", () => {
         clients.push(raw);
       }
       const { watchHub } = server.server;
-      await waitFor("the watches", () => watchHub.counts.watchers === clients.length);
+      await eventually("the watches", () => watchHub.counts.watchers === clients.length);
 
       await client.call(KV.method.deleteRange, all);
-      await waitFor("the first events", () => server.usedBytes > 100 * KiB && !watchHub.hasWork);
+      await eventually("the first events", () => server.usedBytes > 100 * KiB && !watchHub.hasWork);
       assert.ok(server.usedBytes < 1500 * KiB, `${server.usedBytes} bytes are held`);
 
       for (const raw of clients) server.read(raw);
-      await waitFor("all events", () => clients.every((raw) => raw.bodyOf(1).length > partKeys * valueBytes));
-      await waitFor("the end of the responses", () => server.usedBytes === 0);
+      await eventually("all events", () =>
+        clients.every((raw) => raw.bodyOf(1).length > partKeys * valueBytes),
+      );
+      await eventually("the end of the responses", () => server.usedBytes === 0);
       for (const raw of clients) {
         await raw.sync();
         const counts = grpcMessages(raw.bodyOf(1)).map(
@@ -163,7 +165,7 @@ describe("a deletion that exceeds the send budget", () => {
       await client.call(KV.method.deleteRange, all);
       const raw = await server.stalledClient();
       watch(raw, [{ ...all, prevKv: true, fragment, startRevision: BigInt(deletionRevision) }]);
-      await waitFor("the first events", () => server.usedBytes > 100 * KiB);
+      await eventually("the first events", () => server.usedBytes > 100 * KiB);
 
       const revision = await client.put("later", "");
       await client.call(KV.method.compact, { revision: BigInt(revision) });
@@ -172,7 +174,7 @@ describe("a deletion that exceeds the send budget", () => {
 
       if (!fragment) return assert.equal((await raw.response(1)).resetCode, internalError);
 
-      await waitFor(
+      await eventually(
         "the cancellation",
         () => server.server.watchHub.counts.watchers === 0 && server.usedBytes === 0,
       );
@@ -207,7 +209,7 @@ describe("a deletion that exceeds the send budget", () => {
       const { server, client } = await start(t);
       const raw = await server.stalledClient();
       raw.unary(1, path, message);
-      await waitFor("the deletion", () => server.server.store.revision >= deletionRevision);
+      await eventually("the deletion", () => server.server.store.revision >= deletionRevision);
       await client.call(KV.method.compact, { revision: BigInt(await client.put("later", "")) });
       assert.ok(server.usedBytes < 0.6 * expected.length, `${server.usedBytes} bytes are held`);
 
@@ -256,7 +258,7 @@ async function stalledPost(server: BoundedServer, [path, type, body]: HttpCall):
   );
   raw.data(1, Buffer.from(body), true);
   raw.windowUpdate(1, 32 * KiB);
-  await waitFor("the start of the response", () => raw.bodyOf(1).length === 32 * KiB);
+  await eventually("the start of the response", () => raw.bodyOf(1).length === 32 * KiB);
   return raw;
 }
 
@@ -272,7 +274,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
       const raw = await stalledPost(server, call);
       const heldBytes = server.usedBytes;
       server.read(raw);
-      await waitFor(
+      await eventually(
         "the last event",
         () => raw.bodyOf(1).length > keyCount * valueBytes && server.usedBytes === 0,
       );
@@ -287,7 +289,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
       assert.ok(heldBytes < KiB * KiB, `${name}: ${heldBytes} bytes are held`);
       assert.equal(start, (await bodyFrom(reference.server, call)).start, name);
     }
-    await waitFor(
+    await eventually(
       "the release of all pins",
       () => (bounded.server.server.store.pins.oldest ?? Infinity) >= deletionRevision,
     );
@@ -301,7 +303,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
     server.read(raw);
 
     const lines = () => Buffer.from(raw.bodyOf(1)).toString().split("\n").slice(0, -1);
-    await waitFor("three responses", () => lines().length === 3);
+    await eventually("three responses", () => lines().length === 3);
     assert.deepEqual(
       lines().map((line) => JSON.parse(line).result.events?.length),
       [undefined, keyCount, 1],
@@ -320,7 +322,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
       server.read(raw);
 
       assert.equal((await raw.response(1)).resetCode, internalError);
-      await waitFor(
+      await eventually(
         "the cleanup",
         () => server.server.watchHub.counts.watchers === 0 && server.usedBytes === 0,
       );
@@ -348,7 +350,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
         digest((await raw.response(1)).body),
         digest(new Uint8Array(await expected.arrayBuffer())),
       );
-      await waitFor("the release of the send budget", () => server.usedBytes === 0);
+      await eventually("the release of the send budget", () => server.usedBytes === 0);
     });
   }
 });

@@ -13,8 +13,8 @@ import {
   WatchRequestSchema,
   WatchResponseSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
 
 const MiB = 1024 * 1024;
@@ -63,7 +63,7 @@ describe("small responses", () => {
     reader.unary(1, rangePath, toBinary(RangeRequestSchema, all));
     await reader.response(1);
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
-    await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls >= 15);
+    await eventually("reads to block", () => server.ports.sendBudget.waitingCalls >= 15);
   });
   after(() => server?.stop());
 

@@ -7,8 +7,8 @@ import {
   RangeRequestSchema,
   WatchRequestSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits, wideWindow } from "./bounded-server.ts";
 
 const MiB = 1024 * 1024;
@@ -46,7 +46,7 @@ describe("unread streams", () => {
     await full.fill("l", 6, 10_000);
     const client = await full.stalledClient();
     client.unary(1, ...streams["range streams"]);
-    await waitFor(
+    await eventually(
       "the limit to be exceeded",
       () => full.ports.methods.get(streams["range streams"][0])!.counters.messagesSent > 0,
     );
@@ -68,7 +68,7 @@ describe("unread streams", () => {
       const usedBytes = small.usedBytes;
       client.unary(id, ...streams["range streams"]);
       const hasSettled = () => small.usedBytes > usedBytes || small.ports.sendBudget.waitingCalls > 0;
-      await waitFor("the stream to send or wait", hasSettled);
+      await eventually("the stream to send or wait", hasSettled);
     }
     assert.ok(small.usedBytes < 2 * serverBytes, `the server holds ${small.usedBytes} bytes`);
 

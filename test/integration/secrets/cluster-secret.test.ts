@@ -16,6 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import {
   encodeChecked,
   generateSecret,
@@ -25,7 +26,6 @@ import {
 } from "../../../src/transport/tls/cluster-secret.ts";
 import { exec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 

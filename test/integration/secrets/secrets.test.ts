@@ -12,8 +12,8 @@ import { loadConfig } from "../../../src/config/load.ts";
 import { variableOf } from "../../../src/config/option.ts";
 import { redactArgs } from "../../../src/config/redact.ts";
 import { watchFiles } from "../../../src/lib/runtime/watch-files.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { loadJwtKeys } from "../../../src/server/auth/jwt-keys.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand, startFromSource } from "../../framework/source-server.ts";
 import { Collector } from "../tracing/collector.ts";
@@ -255,12 +255,14 @@ describe("a running server", () => {
       try {
         // Wait for the first snapshot, so that later writes are archived as WAL entries instead of being
         // included in it.
-        await waitFor("the first snapshot", () => hasSnapshot(join(dir, "backup")));
+        await eventually("the first snapshot", () => hasSnapshot(join(dir, "backup")));
         token = await exercise(server.url, outputs);
         await fetchPages(server.url, provider === "JWT" ? [] : ["heap"], outputs);
 
         // The flush at shutdown has a time limit of one second, which a loaded host can exceed.
-        await waitFor("the spans", () => collector.spans.some(({ name }) => name.includes("Authenticate")));
+        await eventually("the spans", () =>
+          collector.spans.some(({ name }) => name.includes("Authenticate")),
+        );
       } finally {
         await server.stop();
         await collector.stop();

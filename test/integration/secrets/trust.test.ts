@@ -19,6 +19,7 @@ import { runUtl, utlCommands } from "../../../src/cmd/etcdutl/main.ts";
 import { runInit, withSecretCommands } from "../../../src/cmd/init/commands.ts";
 import { probeMembers } from "../../../src/cmd/init/connect.ts";
 import { Etcd, type EtcdOptions } from "../../../src/embed/npm/etcd.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { issueForCtl } from "../../../src/transport/tls/client-certificates.ts";
 import {
   evictionIdOf,
@@ -29,7 +30,6 @@ import {
 } from "../../../src/transport/tls/cluster-secret.ts";
 import { currentIdOf, startEviction, startRotation } from "../../../src/transport/tls/secret-rotation.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 
 const slow = { timeout: 120_000 };
 const root = mkdtempSync(join(tmpdir(), "etclite-trust-"));

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { SpanExporter } from "../../../src/api/grpc/span-exporter.ts";
 import { withFakeTimers } from "../../../src/client/testing/fake-timers.ts";
-import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpPost, postJson } from "../../framework/http.ts";
 import { cleanEnvironment, type ServerProcess } from "../../framework/server-process.ts";
 import { startFromSource } from "../../framework/source-server.ts";
@@ -66,7 +66,7 @@ describe("distributed tracing", () => {
     await reader.cancel();
     ({ spans } = collector);
     const isCall = ({ name }: ReceivedSpan) => name.startsWith("etcdserverpb.");
-    await waitFor("the spans", () => spans.filter(isCall).length === calls);
+    await eventually("the spans", () => spans.filter(isCall).length === calls);
     await server.stop();
   });
   after(async () => {

@@ -5,10 +5,11 @@
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, lstatSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Debian } from "../../framework/debian.ts";
 import { freePort } from "../../framework/ports.ts";
 import { architecture, setUpReleaseSuite } from "../../framework/release-suite.ts";
-import { eventually, Report } from "../../framework/report.ts";
+import { Report } from "../../framework/report.ts";
 import { checkRunbook } from "./runbook.ts";
 
 const { file, dir } = setUpReleaseSuite("deb", {

@@ -2,10 +2,10 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 
 /** Starts a registry that exits with this process. Resolves to its `host:port`. */
 export async function startRegistry(dir: string): Promise<string> {

@@ -6,11 +6,12 @@ import { delimiter, dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/embed/npm/client.ts";
 import { Etcd } from "../../../src/embed/npm/index.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
 import { CodeBlocks, sessionOf } from "../../framework/document-session.ts";
 import { exec, killOnExit, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { fetchBinary, node } from "../../framework/runtimes.ts";
 
 const timeoutMs = 600_000;

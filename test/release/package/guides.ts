@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { EtcdCluster } from "../../../src/embed/npm/index.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { exec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { fetchBinary, node } from "../../framework/runtimes.ts";
 import { Service } from "./examples.ts";
 

@@ -4,8 +4,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
-import { until, withTimeout } from "../../framework/report.ts";
+import { withTimeout } from "../../framework/report.ts";
 import type { Lab } from "./lab.ts";
 
 export const configFile = "/etc/etclite/etclite.yml";
@@ -94,12 +95,16 @@ export class Host {
       errors += chunk;
     });
 
-    await until("systemd runs", async () => {
-      if (container.exitCode !== null) throw new Error(`systemd-nspawn has exited: ${errors}`);
-      this.#initPid = Number(readFileSync(`/proc/${container.pid}/task/${container.pid}/children`, "utf8"));
-      const isInit = readFileSync(`/proc/${this.#initPid}/comm`, "utf8") === "systemd\n";
-      return isInit && (await this.succeeds("systemctl is-active basic.target"));
-    });
+    await eventually(
+      "systemd runs",
+      async () => {
+        if (container.exitCode !== null) throw new Error(`systemd-nspawn has exited: ${errors}`);
+        this.#initPid = Number(readFileSync(`/proc/${container.pid}/task/${container.pid}/children`, "utf8"));
+        const isInit = readFileSync(`/proc/${this.#initPid}/comm`, "utf8") === "systemd\n";
+        return isInit && (await this.succeeds("systemctl is-active basic.target"));
+      },
+      despiteErrors,
+    );
     // A disk that is missing makes the system "degraded".
     const { stdout } = await this.run("systemctl is-system-running --wait");
     assert.match(stdout, /^(running|degraded)\n/, "the boot has not completed");
@@ -146,7 +151,7 @@ export class Host {
   async eventually(script: string, pattern = /(?:)/): Promise<void> {
     // The pause leaves CPU time to the other hosts.
     const attempt = async () => pattern.test(await this.must(`sleep 0.5; ${script}`));
-    await until(`\`${script}\` prints ${pattern}`, attempt);
+    await eventually(`\`${script}\` prints ${pattern}`, attempt, despiteErrors);
   }
 
   write(path: string, text: string): void {

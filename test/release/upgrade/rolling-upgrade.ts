@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
 import { Auth, Lease } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { eventually } from "../../framework/report.ts";
 import type { TestClient } from "../../framework/test-client.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../../robustness/faults/faults.ts";
 import { ViolationError } from "../../robustness/faults/revisions.ts";

@@ -4,13 +4,14 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster, type ClusterOptions } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, httpPost } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { PostgresServer, postgresBinDir } from "../../framework/postgres.ts";
-import { type Report, skip, until } from "../../framework/report.ts";
+import { type Report, skip } from "../../framework/report.ts";
 import { untilRedundant, WitnessServer } from "../witness/test-witness.ts";
 
 const diskBytes = 128 * 1024 * 1024;
@@ -51,16 +52,24 @@ function putLarge({ clientPort }: ClusterMember) {
 /** A member notices a full disk only when it writes. */
 async function fillUntilClosed(member: ClusterMember, writer: ClusterMember): Promise<void> {
   await member.disk!.fill(0);
-  await until(`${member.name} has closed its client port`, async () => {
-    await putLarge(writer);
-    return isClosed(member);
-  });
+  await eventually(
+    `${member.name} has closed its client port`,
+    async () => {
+      await putLarge(writer);
+      return isClosed(member);
+    },
+    despiteErrors,
+  );
 }
 
 async function freeUntilWritable(members: readonly ClusterMember[]): Promise<void> {
   for (const { disk } of members) await disk!.free();
   for (const member of members) {
-    await until(`${member.name} accepts writes`, async () => (await putLarge(member)).status === 200);
+    await eventually(
+      `${member.name} accepts writes`,
+      async () => (await putLarge(member)).status === 200,
+      despiteErrors,
+    );
   }
 }
 
@@ -90,8 +99,10 @@ async function fillLeader(options: Options): Promise<void> {
 
   const absent = /^etclite_problems\{kind="absent".*\} 1$/m;
   assert.match((await probe("/metrics")).body, absent);
-  await until("a peer lists the problem", async () =>
-    absent.test((await httpGet(peer.clientPort, "/metrics")).body),
+  await eventually(
+    "a peer lists the problem",
+    async () => absent.test((await httpGet(peer.clientPort, "/metrics")).body),
+    despiteErrors,
   );
 
   const status = await exec(options.binary, ["ctl", `--endpoints=${cluster.urls.join()}`, "status"]);
@@ -113,15 +124,23 @@ async function fillTwo(options: Options, leads: "full" | "healthy"): Promise<voi
   const full = cluster.members.filter((member) => member !== healthy);
 
   // The full members store entries until their reserves are used up.
-  await until("the cluster commits no more writes", async () => {
-    for (const member of full) await member.disk!.fill(0);
-    return (await putLarge(healthy)).status !== 200;
-  });
+  await eventually(
+    "the cluster commits no more writes",
+    async () => {
+      for (const member of full) await member.disk!.fill(0);
+      return (await putLarge(healthy)).status !== 200;
+    },
+    despiteErrors,
+  );
   for (const member of full) {
-    await until(`${member.name} gives the real error`, async () => {
-      const { status, body } = await putLarge(member);
-      return status === 429 && body.includes("database space exceeded");
-    });
+    await eventually(
+      `${member.name} gives the real error`,
+      async () => {
+        const { status, body } = await putLarge(member);
+        return status === 429 && body.includes("database space exceeded");
+      },
+      despiteErrors,
+    );
   }
 
   await freeUntilWritable(full);
@@ -138,7 +157,7 @@ async function fillOneOfPair(options: Options): Promise<void> {
   await peer.postPut("key", "value");
 
   await peer.kill();
-  await until("the last member is open", async () => !(await isClosed(full)));
+  await eventually("the last member is open", async () => !(await isClosed(full)), despiteErrors);
 
   await cluster.startMember(peer);
   await freeUntilWritable([full]);
@@ -159,10 +178,10 @@ async function fillOnSharedLog(options: Options): Promise<void> {
   await fillUntilClosed(full, peer);
 
   await postgres.stop();
-  await until("the full member is open", async () => !(await isClosed(full)));
+  await eventually("the full member is open", async () => !(await isClosed(full)), despiteErrors);
   assert.equal(await isClosed(peer), false);
 
   await postgres.restart();
-  await until("the full member has closed again", () => isClosed(full));
+  await eventually("the full member has closed again", () => isClosed(full), despiteErrors);
   await freeUntilWritable([full]);
 }

@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
-import { type Report, until } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 
 const MiB = 1024 * 1024;
 /** The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes. */
@@ -81,7 +82,11 @@ export async function diskBudgetTrials(
     const { member } = hosts[0]!;
     await start(hosts, [`--backup-to=${member.dataDir}-backup`]);
     const hasBackup = /^etclite_backup_newest_timestamp_seconds [1-9]/m;
-    await until("the backup has started", async () => hasBackup.test(await get(member, "metrics")));
+    await eventually(
+      "the backup has started",
+      async () => hasBackup.test(await get(member, "metrics")),
+      despiteErrors,
+    );
     await overwrite(hosts[0]!, smallValues);
     assert.equal(logged(member, /may have a gap/), 0);
   });
@@ -184,7 +189,7 @@ async function overwrite(
 async function caughtUp(host: Host, peer: Host): Promise<void> {
   await host.member.ready();
   const hash = async ({ member }: Host) => (await member.post("maintenance/hashkv"))["hash"];
-  await until("the hashes agree", async () => (await hash(host)) === (await hash(peer)));
+  await eventually("the hashes agree", async () => (await hash(host)) === (await hash(peer)), despiteErrors);
 }
 
 /** Stops the last member, writes `load`, and starts that member again. */
@@ -231,7 +236,11 @@ async function misreadPage(hosts: readonly Host[]): Promise<void> {
   assert.match(readFileSync(database, "latin1"), /second vAlue/);
   setOnDevice("second vAlue", "second value");
   await start(hosts);
-  await until("it is defragmented", () => member.post("maintenance/defragment").then(() => true));
+  await eventually(
+    "it is defragmented",
+    () => member.post("maintenance/defragment").then(() => true),
+    despiteErrors,
+  );
   await member.stop();
   await dropCache();
   assert.doesNotMatch(readFileSync(database, "latin1"), /second vAlue|first value/);
@@ -272,7 +281,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   last.member.start(flagsFor(hosts, [...flags, `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`]));
   const leader = await leaderOf(hosts.slice(0, -1).map(({ member }) => member));
   const attempts = () => logged(leader, /failed to send database snapshot.*not enough disk space/);
-  await until("the snapshot has been rejected three times", () => attempts() >= 3);
+  await eventually("the snapshot has been rejected three times", () => attempts() >= 3, despiteErrors);
   const onMetricsPort = async (path: string) => (await httpGet(metricsPort, path)).body;
   assert.match(await onMetricsPort("/readyz"), /not enough disk space for the leader's snapshot/);
   assert.match(await onMetricsPort("/metrics"), /^etclite_snapshot_missing_disk_bytes [1-9]/m);

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
-import { type Report, until } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { post } from "./recovery-copies.ts";
 
 const MiB = 1024 * 1024;
@@ -80,7 +81,11 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   };
   member.start(flags);
   await member.ready();
-  await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
+  await eventually(
+    "the reserve file exists",
+    () => existsSync(join(member.dataDir, "member", "reserve")),
+    despiteErrors,
+  );
   await member.postPut("small", "1");
   let written = 0;
   await assert.rejects(async () => {
@@ -91,7 +96,7 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   // Every acknowledged write must also survive a kill.
   await member.kill();
   member.start(flags);
-  await until("reads succeed", async () => (await value("small")) === "1");
+  await eventually("reads succeed", async () => (await value("small")) === "1", despiteErrors);
   const { count } = await member.post<{ count: string }>("kv/range", {
     key: btoa("big/"),
     range_end: btoa("big0"),
@@ -103,10 +108,14 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
     key: btoa("small"),
   });
   await member.post("kv/compaction", { revision: header.revision });
-  await until("writes are accepted again", async () => {
-    await member.postPut("small", "2");
-    return true;
-  });
+  await eventually(
+    "writes are accepted again",
+    async () => {
+      await member.postPut("small", "2");
+      return true;
+    },
+    despiteErrors,
+  );
   assert.equal(await value("small"), "2");
   assert.equal(await member.stop(), 0);
 }
@@ -114,7 +123,11 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
 async function startWithReserve(member: ClusterMember): Promise<void> {
   member.start(flagsOf([member]));
   await member.ready();
-  await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
+  await eventually(
+    "the reserve file exists",
+    () => existsSync(join(member.dataDir, "member", "reserve")),
+    despiteErrors,
+  );
 }
 
 /** Writes new keys in scattered order from eight clients. The keys start with `k` and a digit. */
@@ -145,7 +158,7 @@ async function deleteAndReclaim(member: ClusterMember, from: string, to: string)
 }
 
 const untilWritable = (member: ClusterMember) =>
-  until("writes are accepted again", () => member.postPut("small", "1").then(() => true));
+  eventually("writes are accepted again", () => member.postPut("small", "1").then(() => true), despiteErrors);
 
 async function burstAndEmpty({ member }: MemberOnDisk, shape: Shape): Promise<void> {
   await startWithReserve(member);

@@ -1,5 +1,5 @@
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Random } from "../../framework/random.ts";
-import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { Api } from "./api.ts";
 import { type LeaseRestart, LeaseTracker } from "./lease-tracker.ts";

@@ -3,8 +3,8 @@
  * survive.
  */
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
-import { eventually } from "../../framework/report.ts";
 import { Api } from "./api.ts";
 import { DiskStall, filesOf } from "./disk-stall.ts";
 import { type KillOptions, sleep } from "./kill-trials.ts";

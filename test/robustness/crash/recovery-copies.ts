@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
-import { eventually } from "../../framework/report.ts";
 
 export type WalState = "intact" | "short" | "corrupt" | "missing";
 export type DatabaseState = "intact" | "behind" | "corrupt" | "missing";

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import {
   applyFaults,
   Copies,

@@ -1,11 +1,11 @@
 import { join } from "node:path";
 import { inspect } from "node:util";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { Settings } from "../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 import type { SharedDatabase } from "../../framework/cluster/shared-database.ts";
 import { Random } from "../../framework/random.ts";
-import { eventually } from "../../framework/report.ts";
 import { type TestWitness, untilRedundant } from "../witness/test-witness.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
 import { longestGaps, type Nemesis, type NemesisContext } from "./faults.ts";

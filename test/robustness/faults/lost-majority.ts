@@ -4,9 +4,9 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { eventually, retryUntilSuccess } from "../../framework/report.ts";
 import { ViolationError } from "./revisions.ts";
 
 const keys = 300;
@@ -51,12 +51,18 @@ export async function lostMajority(binary: string, dir: string): Promise<void> {
 async function grow(cluster: Cluster): Promise<void> {
   const { client } = cluster.members[0]!;
   const member = await cluster.addMember();
-  const id = await retryUntilSuccess("a learner is added", () => client.memberAdd(member.peerUrl, true));
-  await cluster.startMember(member, "existing");
-  await retryUntilSuccess("the learner is promoted", () => client.memberPromote(id));
-  await retryUntilSuccess("the new member reports that it is a voter", async () => {
-    if ((await member.client.status(1_000)).isLearner) throw new Error("still a learner");
+  const id = await eventually("a learner is added", () => client.memberAdd(member.peerUrl, true), {
+    retryOnError: true,
   });
+  await cluster.startMember(member, "existing");
+  await eventually("the learner is promoted", () => client.memberPromote(id), { retryOnError: true });
+  await eventually(
+    "the new member reports that it is a voter",
+    async () => {
+      if ((await member.client.status(1_000)).isLearner) throw new Error("still a learner");
+    },
+    { retryOnError: true },
+  );
 }
 
 async function holds({ url, client }: ClusterMember, count: number): Promise<void> {

@@ -1,8 +1,8 @@
 import { rmSync } from "node:fs";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually } from "../../framework/report.ts";
 import { corruptFile } from "./corrupt-file.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "./faults.ts";
 

@@ -1,11 +1,12 @@
 /** What an operator sees of a shared log: health checks, Status, metrics and the hints of `etclite ctl`. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, httpPost, postJson } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { ownerPassword, PostgresServer } from "../../framework/postgres.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import type { Part } from "./part.ts";
 

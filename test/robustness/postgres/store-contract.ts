@@ -1,5 +1,6 @@
 /** The contract of `LogStore` on each kind of connection. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import {
   appendTo,
   createTestLog,
@@ -10,7 +11,7 @@ import {
 } from "../../framework/log-store-contract.ts";
 import { PostgresServer, postgresUrl, startPgBouncer, startPgpool } from "../../framework/postgres.ts";
 import { PostgresLink } from "../../framework/postgres-link.ts";
-import { eventually, type Report } from "../../framework/report.ts";
+import type { Report } from "../../framework/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 

@@ -1,5 +1,6 @@
 /** The log store under races, lost connections and failovers. Each check fails if the rule that it names is removed. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { LogStore } from "../../../src/replication/shared/log-store.ts";
 import { logStatements } from "../../../src/replication/shared/postgres/statements.ts";
 import {
@@ -16,7 +17,6 @@ import {
 } from "../../framework/log-store-contract.ts";
 import { owner, PostgresServer, postgresUrl } from "../../framework/postgres.ts";
 import { PostgresLink } from "../../framework/postgres-link.ts";
-import { eventually } from "../../framework/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 

@@ -1,9 +1,9 @@
 /** The scenarios of a single member. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
-import { until } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { checkRows, WrongDataError } from "../crash/model.ts";
@@ -182,7 +182,7 @@ export const automaticRestore: Scenario = async (stage) => {
   await withServer(stage, source, backupFlags(source), async ({ url, clientPort }) => {
     workload.connect(url);
     await workload.put(40, "small", "page", "page", "large");
-    await until("the backup is complete", () => isBackedUp(clientPort));
+    await eventually("the backup is complete", () => isBackedUp(clientPort), despiteErrors);
   });
   await guest.copyIn(join(source, "backup"), `${filesDir}/backup`);
   await guest.run("sync");

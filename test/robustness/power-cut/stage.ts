@@ -1,5 +1,5 @@
 /** What a scenario can do while it is being recorded, and what it must return. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
 import type { Random } from "../../framework/random.ts";
 import type { Guest } from "./guest.ts";
@@ -93,14 +93,13 @@ export class Stage {
     });
   }
 
-  /** @throws Error with the end of the server's log after a timeout. */
+  /** @throws Error with the end of the server's log if the wait fails. */
   async waitUntil(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + startTimeoutMs;
-    while (performance.now() < deadlineMs) {
-      if (await condition()) return;
-      await sleep(200);
+    try {
+      await eventually(what, condition, { timeoutMs: startTimeoutMs, intervalMs: 200 });
+    } catch (cause) {
+      throw new Error(`${cause}\n${await this.guest.run("tail /tmp/log")}`, { cause });
     }
-    throw new Error(`timed out waiting until ${what}\n${await this.guest.run("tail /tmp/log")}`);
   }
 
   /** Returns the span of the disk's requests during `action`. */

@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { decodePosition } from "../../../src/backup/position.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { createLossStats, formatLossStats, type LossStats, PowerDisk } from "./power-disk.ts";

@@ -5,10 +5,10 @@
 import { join } from "node:path";
 import { roleAdd, roleGrantPermission, userAdd, userGrantRole } from "../../../src/client/methods/auth.ts";
 import { prefixEnd } from "../../../src/lib/bytes.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { startControllers, startScheduler } from "../../compat/kubernetes/controllers.ts";
 import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../compat/kubernetes/world.ts";
 import type { Daemon } from "../../framework/daemon.ts";
-import { eventually } from "../../framework/report.ts";
 import { caFile } from "./certificates.ts";
 import type { World } from "./world.ts";
 import { bytes } from "./writers.ts";

@@ -4,8 +4,8 @@
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit, mustExec } from "../../framework/exec.ts";
-import { eventually } from "../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { caFile } from "./certificates.ts";
 import { password, type World } from "./world.ts";

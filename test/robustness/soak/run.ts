@@ -4,8 +4,9 @@
  * all keys are deleted.
  */
 import { join } from "node:path";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Random, seedFrom } from "../../framework/random.ts";
-import { eventually, Report } from "../../framework/report.ts";
+import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { printTable } from "../../framework/table.ts";

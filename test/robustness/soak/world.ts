@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { status } from "../../../src/client/methods/maintenance.ts";
-import { eventually } from "../../framework/report.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Certificates } from "./certificates.ts";
 import { Host, ip, type Settings } from "./host.ts";
 

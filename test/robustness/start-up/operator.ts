@@ -2,9 +2,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, watch } from "node:fs";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
-import { retryUntilSuccess } from "../../framework/report.ts";
 import { type Member, type Site, Violation } from "./site.ts";
 
 export const forced = { "force-new-cluster": true };
@@ -144,12 +144,16 @@ export class Operator {
 
   async #replace(): Promise<undefined> {
     const [member, peer] = [this.#member, this.#site.peers[0]!];
-    await retryUntilSuccess("the member is replaced", async () => {
-      const { members = [] } = await peer.call("cluster/member/list", {});
-      const old = members.find(({ peerURLs }) => peerURLs.includes(member.peerUrl));
-      if (old) await peer.call("cluster/member/remove", { ID: old.ID });
-      await peer.call("cluster/member/add", { peerURLs: [member.peerUrl] });
-    });
+    await eventually(
+      "the member is replaced",
+      async () => {
+        const { members = [] } = await peer.call("cluster/member/list", {});
+        const old = members.find(({ peerURLs }) => peerURLs.includes(member.peerUrl));
+        if (old) await peer.call("cluster/member/remove", { ID: old.ID });
+        await peer.call("cluster/member/add", { peerURLs: [member.peerUrl] });
+      },
+      { retryOnError: true },
+    );
     this.moveAside();
     member.start({ "initial-cluster-state": "existing" });
   }

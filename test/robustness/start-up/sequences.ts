@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Random } from "../../framework/random.ts";
-import { retryUntilSuccess, until } from "../../framework/report.ts";
 import { forced, Operator } from "./operator.ts";
 import { copy, filesIn, remove, type Site, Violation } from "./site.ts";
 import { faults } from "./states.ts";
@@ -61,7 +61,11 @@ const steps = {
     copy(images.at(-1)!.dir, site.first.dataDir);
     site.first.notePrecious();
     site.first.start();
-    await until("the member runs Raft", () => site.first.log().some((line) => line.includes("now serving")));
+    await eventually(
+      "the member runs Raft",
+      () => site.first.log().some((line) => line.includes("now serving")),
+      despiteErrors,
+    );
   },
   async "snapshot-restore"({ site, operator }: Context) {
     await site.serve();
@@ -112,10 +116,10 @@ const steps = {
     rollBack(context);
     await whileOffline(site, async () => {
       site.first.start();
-      await retryUntilSuccess("an offline write", put);
+      await eventually("an offline write", put, { retryOnError: true });
     });
     const revision = async () => Number((await site.first.call("maintenance/status", {})).header.revision);
-    await until("the revision rises", async () => (await revision()) > site.issued).catch(
+    await eventually("the revision rises", async () => (await revision()) > site.issued, despiteErrors).catch(
       ({ message }: Error) => {
         throw new Violation("no revision repeats", message);
       },
@@ -204,9 +208,11 @@ async function catchUpLate({ site, operator }: Context): Promise<void> {
     const outcome = await site.first.outcome();
     return typeof outcome === "string" || outcome.join() === site.keys.join();
   };
-  await until("the member stops serving stale data", isCurrentOrWaiting).catch(({ message }: Error) => {
-    throw new Violation("nothing stale is served", message);
-  });
+  await eventually("the member stops serving stale data", isCurrentOrWaiting, despiteErrors).catch(
+    ({ message }: Error) => {
+      throw new Violation("nothing stale is served", message);
+    },
+  );
   site.checkKeys(await operator.recover());
 }
 
@@ -220,10 +226,14 @@ async function whileOffline(site: Site, body: () => Promise<void>): Promise<void
 
 async function rebuilt(site: Site): Promise<void> {
   await site.serve();
-  await until("all members vote", async () => {
-    const { members = [] } = await site.first.call("cluster/member/list", {});
-    return members.filter((member) => !("isLearner" in member)).length === site.shape.size;
-  });
+  await eventually(
+    "all members vote",
+    async () => {
+      const { members = [] } = await site.first.call("cluster/member/list", {});
+      return members.filter((member) => !("isLearner" in member)).length === site.shape.size;
+    },
+    despiteErrors,
+  );
 }
 
 export async function runSequence(site: Site, names: readonly Step[], random: Random): Promise<string> {
@@ -236,7 +246,11 @@ export async function runSequence(site: Site, names: readonly Step[], random: Ra
       // The image of a paused member is what a power failure would leave.
       const dir = join(site.dir, `image-${at}`);
       site.first.process!.signal("SIGSTOP");
-      await until("the disk is copied", () => copy(site.first.dataDir, dir) === undefined);
+      await eventually(
+        "the disk is copied",
+        () => copy(site.first.dataDir, dir) === undefined,
+        despiteErrors,
+      );
       site.first.process!.signal("SIGCONT");
       context.images.push({ dir, keys: site.keys, revision: site.issued });
       await site.write();

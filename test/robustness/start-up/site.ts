@@ -13,9 +13,9 @@ import {
 import { join } from "node:path";
 import { parseName } from "../../../src/backup/names.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 
 export type Rule =
@@ -160,7 +160,7 @@ export class Member {
   /** Resolves with the keys of the first successful read, or with the message with which the member exits, halts or waits. */
   async outcome(): Promise<string[] | string> {
     let result: string[] | string | undefined;
-    await until(
+    await eventually(
       `${this.name} serves or refuses`,
       async () => {
         const log = this.log().join("\n");
@@ -169,7 +169,7 @@ export class Member {
         result = this.isRunning ? (match?.[0] ?? (await this.keys())) : this.log().at(-1);
         return true;
       },
-      60_000,
+      { retryOnError: true, timeoutMs: 60_000 },
     ).catch(({ message }: Error) => {
       throw new Violation("every refusal has a remedy", message);
     });
@@ -191,10 +191,9 @@ export class Member {
 
   /** They may have moved. */
   async checkPrecious(): Promise<void> {
-    const digests = await retryUntilSuccess(
-      "no file moves",
-      async () => new Set(this.#setAside().map(digestOf)),
-    );
+    const digests = await eventually("no file moves", async () => new Set(this.#setAside().map(digestOf)), {
+      retryOnError: true,
+    });
     for (const [digest, file] of this.#precious)
       if (!digests.has(digest)) throw new Violation("nothing is deleted", `${file} is gone`);
     this.#precious.clear();
@@ -292,8 +291,10 @@ export class Site {
   async write(count = 3, member = this.first): Promise<void> {
     for (let done = 0; done < count; done++) {
       const key = `k${String(++this.#keyCount).padStart(3, "0")}`;
-      const { header } = await retryUntilSuccess("a put succeeds", () =>
-        member.call("kv/put", { key: btoa(key), value: btoa(key) }),
+      const { header } = await eventually(
+        "a put succeeds",
+        () => member.call("kv/put", { key: btoa(key), value: btoa(key) }),
+        { retryOnError: true },
       );
       if (Number(header.revision) <= this.issued)
         throw new Violation("no revision repeats", `revision ${header.revision} follows ${this.issued}`);

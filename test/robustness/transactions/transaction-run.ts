@@ -1,11 +1,12 @@
 /**
  * One run: clients use a cluster under faults, then the faults stop and all lists are read from every member.
  */
+
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 import { Random } from "../../framework/random.ts";
-import { eventually } from "../../framework/report.ts";
 import { Faults } from "../faults/faults.ts";
 import { TransactionClient } from "./client.ts";
 import type { History, MicroOp } from "./history.ts";

@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { httpGet } from "../../framework/http.ts";
-import { skip, until } from "../../framework/report.ts";
+import { skip } from "../../framework/report.ts";
 import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import type { Pair } from "./pair.ts";
 import { type TestWitness, WitnessServer, witnessMetric } from "./test-witness.ts";
@@ -63,14 +64,14 @@ async function goSolo(pair: Pair): Promise<[solo: ClusterMember, stale: ClusterM
 }
 
 async function assertStatus(pair: Pair, member: ClusterMember, expected: RegExp): Promise<void> {
-  await until(
+  await eventually(
     `witness status reports ${expected}`,
     async () => {
       const { status, output } = await pair.ctl(member, "witness", "status");
       assert.match(output, expected);
       return status === 1;
     },
-    30_000,
+    { retryOnError: true, timeoutMs: 30_000 },
   );
 }
 
@@ -80,7 +81,10 @@ const witnessIdOf = async (pair: Pair): Promise<string> =>
 
 /** Waits until the pair has replaced the witness `id`, and checks that the new one works. */
 async function assertReplaced(pair: Pair, id: string): Promise<void> {
-  await until("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), 60_000);
+  await eventually("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), {
+    retryOnError: true,
+    timeoutMs: 60_000,
+  });
   const [leader] = await pair.roles();
   const restart = await kill(leader, pair);
   await pair.untilWritten();
@@ -97,10 +101,14 @@ async function untilBackedUp(pair: Pair, leader: ClusterMember): Promise<number>
   const backedUpMs = performance.now();
   await pair.untilWritten();
   const sinceSeconds = Date.now() / 1_000;
-  await until("the backup is current", async () => {
-    const { body } = await httpGet(leader.clientPort, "/metrics");
-    return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
-  });
+  await eventually(
+    "the backup is current",
+    async () => {
+      const { body } = await httpGet(leader.clientPort, "/metrics");
+      return Number(/^etclite_backup_newest_timestamp_seconds (\S+)/m.exec(body)?.[1]) > sinceSeconds;
+    },
+    despiteErrors,
+  );
   return backedUpMs;
 }
 
@@ -121,7 +129,10 @@ function keepImage({ cluster }: Pair, member: ClusterMember): () => Promise<unkn
 /** Follows the advice in the winner's log. */
 async function endSplitBrain(pair: Pair, winner: ClusterMember): Promise<void> {
   const remedy = /member remove \w+/.exec(winner.log())![0].split(" ");
-  await until("the member is removed", async () => (await pair.ctl(winner, ...remedy)).status === 0, 30_000);
+  await eventually("the member is removed", async () => (await pair.ctl(winner, ...remedy)).status === 0, {
+    retryOnError: true,
+    timeoutMs: 30_000,
+  });
   await (await kill(pair.peerOf(winner), pair))();
   await pair.untilRedundant();
 }
@@ -188,9 +199,10 @@ export const failures: Readonly<Record<string, Scenario>> = {
     onPause(await pair.pauseOf(cut));
     assert.equal(await witnessMetric(leader.clientPort, "reachable"), 0);
     await Promise.all(links.map((link) => link.heal()));
-    await until(
+    await eventually(
       "the witness is reachable",
       async () => (await pair.ctl(leader, "witness", "status")).status === 0,
+      despiteErrors,
     );
     const [solo, stale] = await goSolo(pair);
     for (const link of links) link.cut();
@@ -293,7 +305,11 @@ export const failures: Readonly<Record<string, Scenario>> = {
     const record = await hub.read(pair.witness.key);
     await pair.cluster.startMember(stale);
     await pair.untilRedundant();
-    await until("the term is recorded", async () => (await hub.read(pair.witness.key)) !== record);
+    await eventually(
+      "the term is recorded",
+      async () => (await hub.read(pair.witness.key)) !== record,
+      despiteErrors,
+    );
     await startImage();
     await solo.server!.logged(/disk was rolled back/, 30_000);
     await pair.assertUnavailable(solo);
@@ -378,7 +394,10 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await move(stale);
     await assertStatus(pair, stale, /restored into another store/);
     await move(solo);
-    await until("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), 60_000);
+    await eventually("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), {
+      retryOnError: true,
+      timeoutMs: 60_000,
+    });
     await move((await goSolo(pair))[1]);
   },
 
@@ -391,7 +410,10 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await pair.untilRedundant();
     await hub.write(pair.witness.key, backup);
     await pair.ctl(solo, "witness", "status");
-    await until("the rollback is logged", () => /rolled back/.test(solo.log() + stale.log()), 15_000);
+    await eventually("the rollback is logged", () => /rolled back/.test(solo.log() + stale.log()), {
+      retryOnError: true,
+      timeoutMs: 15_000,
+    });
     await assertReplaced(pair, id);
   },
 
@@ -447,10 +469,16 @@ export const failures: Readonly<Record<string, Scenario>> = {
     const pair = await start();
     const [leader, follower] = await pair.roles();
     const add = () => pair.ctl(follower, "member", "add", "n3", "--peer-urls=http://127.0.0.1:1");
-    await until("the request is rejected", async () => /witness remove/.test((await add()).output), 15_000);
+    await eventually("the request is rejected", async () => /witness remove/.test((await add()).output), {
+      retryOnError: true,
+      timeoutMs: 15_000,
+    });
     assert.equal((await leader.client.memberList()).length, 2);
     assert.match((await pair.ctl(follower, "witness", "remove")).output, /^Witness removed/);
     assert.equal(await witnessIdOf(pair), "");
-    await until("the member is added", async () => (await add()).status === 0, 15_000);
+    await eventually("the member is added", async () => (await add()).status === 0, {
+      retryOnError: true,
+      timeoutMs: 15_000,
+    });
   },
 };

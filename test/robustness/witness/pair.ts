@@ -1,10 +1,10 @@
 /** Two members with a witness, under a constant load of writes. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 import { type ExecResult, exec, mustExec } from "../../framework/exec.ts";
-import { eventually, retryUntilSuccess, until } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { type TestWitness, untilRedundant, witnessMetric } from "./test-witness.ts";
 
@@ -64,10 +64,10 @@ export class Pair {
   }
 
   untilSolo(member: ClusterMember): Promise<void> {
-    return until(
+    return eventually(
       `${member.name} is solo`,
       async () => (await witnessMetric(member.clientPort, "solo")) === 1,
-      30_000,
+      { retryOnError: true, timeoutMs: 30_000 },
     );
   }
 
@@ -111,7 +111,7 @@ export class Pair {
   async assertNothingLost(members = this.cluster.members): Promise<void> {
     const keys = this.#acknowledged.map(({ key }) => key);
     for (const { name, client } of members) {
-      const { rows } = await retryUntilSuccess(`${name} responds`, () => client.readAll(0));
+      const { rows } = await eventually(`${name} responds`, () => client.readAll(0), { retryOnError: true });
       const present = new Set(rows.map(({ key }) => key));
       assert.deepEqual(
         keys.filter((key) => !present.has(key)),

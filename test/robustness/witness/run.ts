@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
-import { eventually, Report, until } from "../../framework/report.ts";
+import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { type Context, failures } from "./failures.ts";
@@ -67,14 +68,21 @@ async function wrongCredentials({ start, hub }: Context): Promise<void> {
   assert.match((await status()).output, /invalid user ID or password|403 SignatureDoesNotMatch/);
   if (hub.kind !== "etcd") return;
   writeFileSync(file, "its");
-  await until("the corrected password is used", async () => (await status()).status === 0, 30_000);
+  await eventually("the corrected password is used", async () => (await status()).status === 0, {
+    retryOnError: true,
+    timeoutMs: 30_000,
+  });
 }
 
 /** The leader is the slower to stop, because it waits for a request that never completes. */
 async function stopTogether({ start, hub }: Context): Promise<void> {
   const pair = await start();
   const members = await pair.roles();
-  await until("the term is recorded", async () => (await hub.read(pair.witness.key)).includes("pairedTerm"));
+  await eventually(
+    "the term is recorded",
+    async () => (await hub.read(pair.witness.key)).includes("pairedTerm"),
+    despiteErrors,
+  );
   const record = await hub.read(pair.witness.key);
   const socket = connect(members[0].clientPort, "127.0.0.1").on("error", () => {});
   socket.write("POST /v3/kv/put HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2\r\n\r\n{");

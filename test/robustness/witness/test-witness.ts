@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { createBucket } from "../../e2e/backup/faulty-targets.ts";
 import { Seaweed, s3Keys } from "../../e2e/backup/seaweed.ts";
@@ -13,7 +14,6 @@ import { killOnExit, mustExec } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { PostgresLink } from "../../framework/postgres-link.ts";
-import { retryUntilSuccess, until } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 
@@ -80,7 +80,7 @@ export class WitnessServer {
     ];
     this.#server = spawn("minio", args, { env, stdio: "ignore" });
     killOnExit(this.#server);
-    await retryUntilSuccess("MinIO starts", () => this.write("/started", "yes"));
+    await eventually("MinIO starts", () => this.write("/started", "yes"), { retryOnError: true });
   }
 
   get #s3(): S3Client {
@@ -98,7 +98,9 @@ export class WitnessServer {
     this.#port = this.#server.clientPort;
     const tls = [`--cert-file=${this.path("cert")}`, `--key-file=${this.path("key")}`];
     this.#server.start([`--initial-cluster=hub=${this.#server.peerUrl}`, ...tls]);
-    await retryUntilSuccess("the witness's server starts", () => this.ctl("user", "add", "root:secret"));
+    await eventually("the witness's server starts", () => this.ctl("user", "add", "root:secret"), {
+      retryOnError: true,
+    });
     for (const command of [
       "user add site:its",
       "role add site",
@@ -187,9 +189,9 @@ export async function witnessMetric(port: number, name: string): Promise<number>
 export function untilRedundant(ports: readonly number[]): Promise<void> {
   const isReady = async (port: number) =>
     (await witnessMetric(port, "can_take_over")) === 1 && (await witnessMetric(port, "solo")) === 0;
-  return until(
+  return eventually(
     "either member could take over",
     async () => (await Promise.all(ports.map(isReady))).every(Boolean),
-    60_000,
+    { retryOnError: true, timeoutMs: 60_000 },
   );
 }

@@ -1,6 +1,8 @@
 /** Tests the JSON gateway over WebSockets, which etcd also supports. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { eventually } from "../../../lib/testing/eventually.ts";
 import type { StreamRequestHandler } from "../../../transport/grpc.ts";
 import { clientFrame, WebSocketClient } from "../../../transport/testing/web-socket-client.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
@@ -48,13 +50,6 @@ const put = (key: string, value: string) =>
     method: "POST",
     body: JSON.stringify({ key: base64(key), value: base64(value) }),
   });
-const until = async (isTrue: () => boolean) => {
-  const endMs = performance.now() + 60_000;
-  while (!isTrue()) {
-    assert.ok(performance.now() < endMs, "timed out waiting for the condition");
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-};
 
 describe("gateway WebSockets", () => {
   it("accept further requests while a watch is running", async () => {
@@ -74,7 +69,7 @@ describe("gateway WebSockets", () => {
     client.send(clientFrame(8, Buffer.of(3, 232)));
     assert.equal(await client.closeReason(), "1000");
     await client.closed();
-    await until(() => seen.at(-1)!.isCancelled);
+    await eventually("the call is cancelled", () => seen.at(-1)!.isCancelled);
   });
 
   it("cancel the call when the client disconnects without a close frame", async () => {
@@ -82,7 +77,7 @@ describe("gateway WebSockets", () => {
     client.send(text({ create_request: { key: base64("w/a") } }));
     await json(client);
     client.socket.destroy();
-    await until(() => seen.at(-1)!.isCancelled);
+    await eventually("the call is cancelled", () => seen.at(-1)!.isCancelled);
   });
 
   it("serve a unary call and then close", async () => {
@@ -128,7 +123,7 @@ describe("gateway WebSockets", () => {
       const before = seen.length;
       const { client, head } = await WebSocketClient.upgrade(port, "/v3/watch", { headers });
       client.send(text({ create_request: { key: base64("w/a") } }));
-      await until(() => seen.length > before);
+      await eventually("the call starts", () => seen.length > before);
       client.socket.destroy();
       const isNamed = headers["Sec-WebSocket-Protocol"]?.startsWith("Bearer") === true;
       assert.equal(/^sec-websocket-protocol: Bearer\r$/im.test(head), isNamed);
@@ -230,10 +225,10 @@ describe("gateway WebSockets", () => {
       client.send(JSON.stringify({ create_request: { key: base64("w/c") } })),
     );
     client.addEventListener("message", ({ data }) => messages.push(String(data)));
-    await until(() => messages.length === 1);
+    await eventually("the first message arrives", () => messages.length === 1);
     assert.equal(client.protocol, "Bearer");
     await put("w/c", "1");
-    await until(() => messages.length === 2);
+    await eventually("the second message arrives", () => messages.length === 2);
     client.close(1000);
     assert.equal((await isClosed).code, 1000);
     assert.equal(seen.at(-1)!.authorization, "Bearer abc.2");

@@ -11,16 +11,10 @@ import {
 import { encodeMessage } from "../../../codec/raft-message.ts";
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
 import type { LeaseId, MemberId } from "../../../lib/ids.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
 import type { Member } from "../../../state/membership/member.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "../requests/leader.ts";
-import {
-  heartbeat,
-  peerOf,
-  requestOptions,
-  snapshotMessage,
-  TestMember,
-  until,
-} from "../testing/test-member.ts";
+import { heartbeat, peerOf, requestOptions, snapshotMessage, TestMember } from "../testing/test-member.ts";
 
 const identity = {
   "X-Server-From": "2",
@@ -346,6 +340,6 @@ describe("the peer port", () => {
   it("serves many concurrent requests", async () => {
     const before = member.received.length;
     await Promise.all(Array.from({ length: 200 }, (_, i) => post(heartbeat(other, member, i))));
-    await until("all messages arrive", () => member.received.length === before + 200);
+    await eventually("all messages arrive", () => member.received.length === before + 200);
   });
 });

@@ -1,4 +1,5 @@
 /** Test members with a transport but no Raft. They record what they receive. */
+
 import type { TlsOptions } from "node:tls";
 import { type Entry, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
@@ -6,6 +7,7 @@ import type { Disk } from "../../../lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
 import { type RecordedLine, recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
@@ -167,20 +169,11 @@ export function introduce(member: TestMember, members: readonly TestMember[]): v
   for (const other of members) if (other.id !== member.id) member.transport.add(peerOf(other));
 }
 
-/** Waits until `condition` holds; throws with `what` if it does not in time. */
-export async function until(what: string, condition: () => boolean, timeoutMs = 60_000): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}
-
 /** Waits until each member has established all four streams with each peer, in a cluster of `count`. */
 export async function untilConnected(members: readonly TestMember[], count = members.length): Promise<void> {
   const pattern = "established TCP streaming connection with remote peer";
   const wanted = (count - 1) * 4;
-  await until("all streams are open", () =>
+  await eventually("all streams are open", () =>
     members.every(({ log }) => log.filter(({ message }) => message === pattern).length >= wanted),
   );
 }

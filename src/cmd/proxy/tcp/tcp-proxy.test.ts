@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { after, describe, it } from "node:test";
 import { freePort } from "../../../../test/framework/ports.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
-import { waitFor } from "../../../transport/testing/wait-for.ts";
 import { type Endpoint, Remotes } from "./remotes.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
@@ -155,7 +155,7 @@ describe("TcpProxy", () => {
       return proxyRows.map((row) => row[5]!.slice(0, 2)).join();
     };
     // The retransmission timer runs instead until the sent data is acknowledged.
-    await waitFor("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);
+    await eventually("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);
     socket.destroy();
   });
 });

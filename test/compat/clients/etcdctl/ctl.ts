@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../../framework/exec.ts";
-import { eventually, type Report } from "../../../framework/report.ts";
+import type { Report } from "../../../framework/report.ts";
 import { cleanEnvironment, type ServerProcess } from "../../../framework/server-process.ts";
 
 /** The dependencies of a group of checks. */

@@ -1,6 +1,6 @@
 /** etcdctl lease, and the lease-based commands lock and elect. */
 import assert from "node:assert/strict";
-import { eventually } from "../../../framework/report.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { base64, type Ctl, type CtlContext } from "./ctl.ts";
 
 async function grant(ctl: Ctl, seconds: number): Promise<string> {

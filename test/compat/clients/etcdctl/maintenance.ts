@@ -1,6 +1,7 @@
 /** etcdctl compaction, endpoint, defrag, member, alarm, check perf, make-mirror. */
 import assert from "node:assert/strict";
-import { eventually, skip } from "../../../framework/report.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
+import { skip } from "../../../framework/report.ts";
 import type { CtlContext, JsonHeader } from "./ctl.ts";
 
 export async function maintenanceChecks(context: CtlContext): Promise<void> {

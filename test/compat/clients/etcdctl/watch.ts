@@ -1,6 +1,6 @@
 /** etcdctl watch and its options. */
 import assert from "node:assert/strict";
-import { eventually } from "../../../framework/report.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { Ctl, CtlContext, RunningCtl } from "./ctl.ts";
 
 /**

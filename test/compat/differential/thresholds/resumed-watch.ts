@@ -7,8 +7,8 @@ import {
   type WatchResponse,
 } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { type Event, EventSchema } from "../../../../src/codec/gen/mvccpb/kv_pb.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { GrpcCall } from "../../../framework/grpc-client.ts";
-import { eventually } from "../../../framework/report.ts";
 import type { TestClient } from "../../../framework/test-client.ts";
 
 export type WatchInit = MessageInitShape<typeof WatchCreateRequestSchema> & { startRevision: bigint };

@@ -8,11 +8,11 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { DescMethod } from "@bufbuild/protobuf";
 import { KV, Lease } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { exec, mustExec } from "../../../framework/exec.ts";
 import { Random } from "../../../framework/random.ts";
-import { eventually, until } from "../../../framework/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../../framework/server-process.ts";
 import { type RequestOf, TestClient } from "../../../framework/test-client.ts";
 import type { PairOptions } from "../pair.ts";
@@ -259,7 +259,7 @@ class ThresholdRun {
     const revision = await this.#revision();
     const source = ["--from", join(parent, "backups"), "--to-revision", `${revision}`];
     const restore = () => exec(etclite, ["utl", "restore", ...source, "--data-dir", join(dir, "data")]);
-    await until("the backup can be restored", async () => (await restore()).status === 0);
+    await eventually("the backup can be restored", async () => (await restore()).status === 0, despiteErrors);
     await this.#checkRestored(dir, revision);
   }
 

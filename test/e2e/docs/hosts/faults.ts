@@ -1,6 +1,6 @@
 /** Injects faults, and requires `ctl status` and the console to name each one, and to show no problem after its remedy. */
 import assert from "node:assert/strict";
-import { eventually } from "../../../framework/report.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { launchChromium } from "../../browser/chromium.ts";
 import { logIn } from "../../browser/console-page.ts";
 import { installOwnCa, startPair } from "./guides.ts";

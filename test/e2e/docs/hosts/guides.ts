@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
-import { until } from "../../../framework/report.ts";
 import { configFile, type Host } from "./host.ts";
 import { production, ready, type Site } from "./site.ts";
 
@@ -146,8 +146,10 @@ export const guides: Record<string, (site: Site) => Promise<void>> = {
     const [first, , third] = await site.configure();
     await third.must("etclite utl secret > /etc/etclite/cluster-secret");
     await site.each(restart);
-    await until("both have logged it", () =>
-      [first, third].every(({ log }) => log.includes("another cluster secret")),
+    await eventually(
+      "both have logged it",
+      () => [first, third].every(({ log }) => log.includes("another cluster secret")),
+      despiteErrors,
     );
   },
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../../compat/kubernetes/world.ts";
-import { until } from "../../../framework/report.ts";
 import type { Host } from "./host.ts";
 import { ready, type Site } from "./site.ts";
 
@@ -59,7 +59,7 @@ class KubeWriter {
   /** Resolves once twenty more writes are acknowledged. */
   async progress(): Promise<void> {
     const target = this.acknowledged.size + 20;
-    await until("the API server writes", () => this.acknowledged.size >= target);
+    await eventually("the API server writes", () => this.acknowledged.size >= target, despiteErrors);
   }
 
   /** Runs one stage while writes continue, and resolves with the requests that failed meanwhile. */
@@ -142,7 +142,11 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
   const whileGrowing = await kube.during("from one host to three", async () => {
     await second.must("etclite join --name node2 --start", token);
     await third.must("etclite join --name node3 --start", token);
-    await until("three voters", async () => /Any one member may stop/.test(await first.must(ready)));
+    await eventually(
+      "three voters",
+      async () => /Any one member may stop/.test(await first.must(ready)),
+      despiteErrors,
+    );
   });
   assert.deepEqual(whileGrowing, []);
 
@@ -150,7 +154,11 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
   const whileReplacing = await kube.during("its replacement", async () => {
     third = await site.host(4);
     await third.must("etclite join --name node3 --start", await first.must("etclite utl join-token"));
-    await until("the new host votes", async () => /node3 .*10\.0\.0\.4/.test(await first.must(ready)));
+    await eventually(
+      "the new host votes",
+      async () => /node3 .*10\.0\.0\.4/.test(await first.must(ready)),
+      despiteErrors,
+    );
   });
   assert.deepEqual(whileReplacing, []);
 
@@ -162,12 +170,20 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
     assert.match((await first.run("etclite rotate --finish")).stderr, /node2/);
 
     await second.must("systemctl start etclite");
-    await until("status names the late host", async () => /node2/.test(await noticesOf(first)));
+    await eventually(
+      "status names the late host",
+      async () => /node2/.test(await noticesOf(first)),
+      despiteErrors,
+    );
     await second.must("etclite join", token);
-    await until("the rotation can finish", async () => {
-      await first.must("etclite rotate --finish");
-      return true;
-    });
+    await eventually(
+      "the rotation can finish",
+      async () => {
+        await first.must("etclite rotate --finish");
+        return true;
+      },
+      despiteErrors,
+    );
   });
   assert.deepEqual(whileRotating, []);
   await assertOnlyAdmitted("rotated", ["original"], [first, second, third]);
@@ -179,9 +195,10 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
   await kube.during("a theft", async () => {
     token = await first.must("etclite rotate --evict node3");
     await second.must("etclite join", token);
-    await until(
+    await eventually(
       "the thief is removed",
       async () => !/node3/.test(await first.must("etclite ctl member list")),
+      despiteErrors,
     );
     await issue("evicted");
     await kube[Symbol.asyncDispose]();
@@ -202,7 +219,11 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
     const backedUpRevision = async () =>
       Number(/revision (\d+)/.exec(await operator.must(`etclite utl drill --from ${backup} 2>&1`))![1]);
     const revisionAfterTheft = Math.max(...kube.acknowledged.values());
-    await until("the eviction is backed up", async () => (await backedUpRevision()) >= revisionAfterTheft);
+    await eventually(
+      "the eviction is backed up",
+      async () => (await backedUpRevision()) >= revisionAfterTheft,
+      despiteErrors,
+    );
 
     let lost = new Set<string>();
     await kube.during("a rebuild", async () => {
@@ -213,7 +234,11 @@ export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: Life
       first = await site.host(1);
       second = await site.host(2);
       await second.must("etclite join --start", await first.must("etclite init --from-token --start", token));
-      await until("the backup is restored", async () => (await first.run("etclite ctl get a")).status === 0);
+      await eventually(
+        "the backup is restored",
+        async () => (await first.run("etclite ctl get a")).status === 0,
+        despiteErrors,
+      );
     });
     console.log(`${lost.size} of ${kube.acknowledged.size} acknowledged writes were not backed up`);
     await kube.assertStored(second, lost);
@@ -240,7 +265,11 @@ async function assertLockedOut(thief: Host, honest: Host, token: string): Promis
   assert.doesNotMatch((await thief.run(`${local} get later --consistency s`)).stdout, /confidential/);
 
   await thief.run(`rm /etc/etclite/*; ${rejoin}`, token);
-  await until("its peers have rejected it", () => /certificate|cluster secret/.test(thief.log));
+  await eventually(
+    "its peers have rejected it",
+    () => /certificate|cluster secret/.test(thief.log),
+    despiteErrors,
+  );
   assert.doesNotMatch(await honest.must("etclite ctl member list"), /node[35]/);
   assert.equal(await honest.must("etclite ctl get planted"), "");
 }

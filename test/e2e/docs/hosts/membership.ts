@@ -1,6 +1,6 @@
 /** Adds, replaces, moves and removes hosts, and rebuilds a cluster, with the commands of "Routine operations". */
 import assert from "node:assert/strict";
-import { until } from "../../../framework/report.ts";
+import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 import { ready, type Site } from "./site.ts";
@@ -25,7 +25,10 @@ async function requireVoters(host: Host, expected: string): Promise<void> {
       .map(({ name, clientURLs }) => `${name}=${/(\d+):/.exec(clientURLs.join())?.[1]}`);
     return isHealthy && described.join(" ");
   };
-  await until(`the voters are ${expected}`, async () => (await voters()) === expected, 90_000);
+  await eventually(`the voters are ${expected}`, async () => (await voters()) === expected, {
+    retryOnError: true,
+    timeoutMs: 90_000,
+  });
 }
 
 async function requireRefusal(host: Host, script: string, message: RegExp, input = ""): Promise<void> {
@@ -46,7 +49,7 @@ export const membership: Record<string, (site: Site) => Promise<void>> = {
     await requireRefusal(second, "etclite join --name node1", /init --from-token/, token);
     await second.must("etclite join --name a --start", token);
     await third.must("etclite join --name b --start", token);
-    await until("the new host waits", () => second.log.includes("can only join"));
+    await eventually("the new host waits", () => second.log.includes("can only join"), despiteErrors);
 
     await first.must(start);
     for (const host of [first, second, third]) await requireVoters(host, "a=2 b=3 node1=1");
@@ -57,7 +60,11 @@ export const membership: Record<string, (site: Site) => Promise<void>> = {
 
     for (const host of [second, third]) await host.must("systemctl kill etclite");
     await first.must("etclite join --start", token);
-    await until("the first host waits", () => first.log.includes("only when all its members respond"));
+    await eventually(
+      "the first host waits",
+      () => first.log.includes("only when all its members respond"),
+      despiteErrors,
+    );
 
     for (const host of [second, third]) await host.must(start);
     await requireVoters(first, "a=2 b=3 node1=1");

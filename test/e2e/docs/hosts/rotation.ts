@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
-import { until } from "../../../framework/report.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 import { production, ready, type Site } from "./site.ts";
@@ -77,8 +77,10 @@ export const rotation: Record<string, (site: Site) => Promise<void>> = {
     assert.deepEqual(failures, []);
 
     await first.must(": > renewals");
-    await until("the lease is renewed", () =>
-      readFileSync(join(first.home, "renewals"), "utf8").includes("keepalived"),
+    await eventually(
+      "the lease is renewed",
+      () => readFileSync(join(first.home, "renewals"), "utf8").includes("keepalived"),
+      despiteErrors,
     );
     assert.doesNotMatch(await first.must(ready), /rotation/);
     await rejection(first, `etcdctl ${all} ${files("app")} get /app/`);
@@ -177,8 +179,10 @@ export const rotation: Record<string, (site: Site) => Promise<void>> = {
     const rebuilt = await site.host(1);
     const get = (dir: string) => `etcdctl --endpoints 10.0.0.1:2379 ${files(dir)} get /app/key`;
     await rebuilt.must("etclite init --from-token --start", oldToken);
-    await until("the log names the retired secret", () =>
-      /secret.*retired|retired.*secret/.test(rebuilt.log),
+    await eventually(
+      "the log names the retired secret",
+      () => /secret.*retired|retired.*secret/.test(rebuilt.log),
+      despiteErrors,
     );
     await rejection(rebuilt, get("/mnt/retired"));
 

@@ -2,12 +2,12 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { killOnExit, mustExec } from "../../../framework/exec.ts";
 import { httpGet } from "../../../framework/http.ts";
 import { pack, tarball } from "../../../framework/npm-package.ts";
 import { repository } from "../../../framework/paths.ts";
 import { freePort } from "../../../framework/ports.ts";
-import { eventually } from "../../../framework/report.ts";
 import { fetchBinary, node, verdaccio } from "../../../framework/runtimes.ts";
 
 /** Starts a registry that exits with this process and publishes the package to it. Resolves to its URL. */

@@ -6,8 +6,8 @@ import { connect as connectTls } from "node:tls";
 import { Cluster, KV, Lease, Maintenance, Watch } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Election } from "../../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { GrpcClient } from "../../../framework/grpc-client.ts";
-import { retryUntilSuccess } from "../../../framework/report.ts";
 import { bytesOf, pathOf, TestClient } from "../../../framework/test-client.ts";
 
 /** A member's client port. */
@@ -28,16 +28,20 @@ export class Target {
 
   /** Resolves once the member serves linearizable reads. */
   static async whenReady(url: string, ca?: string): Promise<Target> {
-    return retryUntilSuccess(`${url} is ready`, async () => {
-      const target = new Target(url, ca);
-      try {
-        await target.client.get("absent");
-        return target;
-      } catch (error) {
-        target.client.close();
-        throw error;
-      }
-    });
+    return eventually(
+      `${url} is ready`,
+      async () => {
+        const target = new Target(url, ca);
+        try {
+          await target.client.get("absent");
+          return target;
+        } catch (error) {
+          target.client.close();
+          throw error;
+        }
+      },
+      { retryOnError: true },
+    );
   }
 
   connect(): GrpcClient {

@@ -6,10 +6,11 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KV, Lease } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../../src/transport/testing/test-ca.ts";
 import { Cluster } from "../../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
-import { eventually, type Report } from "../../../framework/report.ts";
+import type { Report } from "../../../framework/report.ts";
 import { connections, failures, type Operation, requests, Target } from "./churn.ts";
 import { repeat } from "./workloads.ts";
 

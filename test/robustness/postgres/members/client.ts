@@ -1,9 +1,10 @@
 /** What the checks observe of a member, in addition to the calls of its `client`. */
 import type { WatchResponse } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { httpGet } from "../../../framework/http.ts";
-import { eventually, withTimeout } from "../../../framework/report.ts";
+import { withTimeout } from "../../../framework/report.ts";
 import { eventOf } from "../../../framework/test-client.ts";
 
 export async function isHealthy({ clientPort }: ClusterMember): Promise<boolean> {

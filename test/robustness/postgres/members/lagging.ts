@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
-import { eventually } from "../../../framework/report.ts";
 import { retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
 

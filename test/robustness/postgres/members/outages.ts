@@ -1,12 +1,12 @@
 /** Outages and failovers of a database with a synchronous standby, which lose nothing, and each way to connect to it. */
 
 import assert from "node:assert/strict";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
 import type { Settings } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { httpPost } from "../../../framework/http.ts";
 import { postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
-import { eventually } from "../../../framework/report.ts";
 import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 

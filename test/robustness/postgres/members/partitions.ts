@@ -1,9 +1,9 @@
 /** Members that are cut from each other or from the database. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { freePort } from "../../../framework/ports.ts";
-import { eventually } from "../../../framework/report.ts";
 import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 

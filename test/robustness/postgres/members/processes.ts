@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { freePort } from "../../../framework/ports.ts";
-import { eventually } from "../../../framework/report.ts";
 import { retried, sleep } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
 

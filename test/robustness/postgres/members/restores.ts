@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { mustExec } from "../../../framework/exec.ts";
 import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
-import { eventually } from "../../../framework/report.ts";
 import { runRestoreStep } from "../../../framework/restore-procedure.ts";
 import { outcomeOf, retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";

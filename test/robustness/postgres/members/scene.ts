@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../../framework/cluster/peer-network.ts";
 import { SharedDatabase, type SharedDatabaseOptions } from "../../../framework/cluster/shared-database.ts";
-import { eventually, withTimeout } from "../../../framework/report.ts";
+import { withTimeout } from "../../../framework/report.ts";
 import type { Part } from "../part.ts";
 import { retried } from "./client.ts";
 

@@ -1,11 +1,11 @@
 /** Snapshots and trimming. The leader uploads a snapshot for every 64 MiB of log, so these checks write large values. */
 import assert from "node:assert/strict";
 import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { postgresUrl } from "../../../framework/postgres.ts";
 import { PostgresLink } from "../../../framework/postgres-link.ts";
-import { eventually } from "../../../framework/report.ts";
 import { openStore } from "../stores.ts";
 import { retried } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";

@@ -1,6 +1,6 @@
 /** `--backup-to` on members of a shared log, and restores from such a backup. */
 import assert from "node:assert/strict";
-import { eventually } from "../../../framework/report.ts";
+import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { Part } from "../part.ts";
 import { fill, type State, stateOf, withoutHistory, write } from "./data.ts";
 import { type Log, runChecks, type Site } from "./site.ts";
