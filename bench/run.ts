@@ -2,12 +2,14 @@
  * `npm run bench`: measures etcd and etclite alternately in one run and prints a table with the ratio for
  * each metric.
  */
+
 import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { mustExec } from "../test/framework/exec.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
+import { select } from "../test/framework/select.ts";
 import { tool } from "../test/framework/tools.ts";
 import { applicationNames } from "./applications.ts";
 import { coldNames } from "./cold.ts";
@@ -28,7 +30,7 @@ const { values: options } = parseArgs({
     fastetcd: { type: "string" },
     reference: { type: "string" },
     "kubernetes-dir": { type: "string" },
-    only: { type: "string", default: publishedNames.join() },
+    only: { type: "string" },
     "no-etcd": { type: "boolean", default: false },
     rounds: { type: "string" },
     keys: { type: "string" },
@@ -58,7 +60,7 @@ ${commonHelp}
   --kubernetes-dir DIR
                   a directory with kube-apiserver and kube-controller-manager (default: built from their Go modules)
   --no-etcd       measure etclite only
-  --only LIST     workloads to run: ${allNames.join()}
+  --only REGEX    the workloads that match, of ${allNames.join()}
                   (default ${publishedNames.join()}; memory, latency, reads and start share one data set)
   --rounds N      rounds of each throughput run (default 3)
   --keys N        number of keys in the large store (default 1,000,000)
@@ -82,7 +84,7 @@ Options of cold and applications (--workloads also for growth):
   process.exit(0);
 }
 
-function listOption(option: "only" | "workloads" | "shapes", known: readonly string[]): string[] {
+function listOption(option: "workloads" | "shapes", known: readonly string[]): string[] {
   const names = [...new Set(options[option]?.split(","))];
   const unknown = names.find((name) => !known.includes(name));
   if (unknown === undefined) return names;
@@ -98,7 +100,7 @@ function numberOption(
   throw new Error(`--${option}: expected a non-negative number, got "${options[option]}"`);
 }
 
-const selected = new Set(listOption("only", allNames));
+const selected = new Set(select(allNames, options.only, publishedNames));
 const chosenShapes = listOption("shapes", Object.keys(shapes)).map(
   (name) => shapes[name as keyof typeof shapes],
 );

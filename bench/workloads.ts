@@ -21,7 +21,7 @@ import { watches } from "./watches.ts";
 
 interface Workload {
   /**
-   * The names accepted by `--only`. Workloads that share a data set use one `run` function, which receives
+   * The names that `--only` matches. Workloads that share a data set use one `run` function, which receives
    * the selected names.
    */
   readonly names: readonly string[];

@@ -1,5 +1,7 @@
 /** Suite output: one line per check, followed by `N passed, N failed`. */
+
 import { killChildren } from "./exec.ts";
+import { printNoMatch } from "./select.ts";
 
 /** Thrown by `skip`. The check counts as neither passed nor failed. */
 class Skipped extends Error {}
@@ -22,6 +24,8 @@ export class Report {
   readonly failures: string[] = [];
   readonly #prefix: string;
   readonly #filter: RegExp | undefined;
+  /** The names of the checks that a filter has excluded. */
+  readonly #excluded: string[] = [];
 
   constructor(options: ReportOptions = {}) {
     this.#prefix = options.prefix ? `${options.prefix} ` : "";
@@ -45,7 +49,11 @@ export class Report {
 
   /** Runs one check, which fails if `body` throws or exceeds `timeoutMs`. */
   async check(name: string, body: () => unknown, timeoutMs = 60_000): Promise<void> {
-    if (this.#filter && !this.#filter.test(this.#prefix + name)) return;
+    if (this.#filter && !this.#filter.test(this.#prefix + name)) {
+      this.#excluded.push(this.#prefix + name);
+      return;
+    }
+
     const started = performance.now();
     try {
       await withTimeout(Promise.resolve(body()), timeoutMs);
@@ -71,6 +79,7 @@ export class Report {
       this.#passed += report.#passed;
       this.#skipped += report.#skipped;
       this.failures.push(...report.failures);
+      this.#excluded.push(...report.#excluded);
     }
   }
 
@@ -79,6 +88,9 @@ export class Report {
    * fails.
    */
   finish(): void {
+    const count = this.#passed + this.#skipped + this.failures.length;
+    if (count === 0 && this.#excluded.length > 0) printNoMatch(this.#excluded);
+
     for (const failure of this.failures) console.log(`failed: ${failure}`);
     if (this.#skipped > 0) console.log(`${this.#skipped} skipped`);
     console.log(`${this.#passed} passed, ${this.failures.length} failed`);

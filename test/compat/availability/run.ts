@@ -1,10 +1,12 @@
 /** Applies the same faults to etcd and to etclite, and fails where etclite's clients do worse. See DESIGN.md. */
+
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { Random, seedFrom } from "../../framework/random.ts";
 import { Report, skip } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { patroniInstallation } from "../clients/external-clients.ts";
@@ -20,7 +22,7 @@ const names = ["churn", "patroni", ...faults.map(({ name }) => name)];
 const { options, binary, dir } = setUpSuite(
   "availability",
   {
-    only: { type: "string", default: names.join() },
+    only: { type: "string" },
     clients: { type: "string", default: libraryNames.join() },
     rounds: { type: "string", default: "6" },
     // A fault runs on etcd and on etclite at once, and each cluster with its clients can occupy a CPU.
@@ -28,16 +30,14 @@ const { options, binary, dir } = setUpSuite(
     cycles: { type: "string", default: "3" },
     seed: { type: "string" },
   },
-  `  --only LIST     any of ${names.join()}
+  `  --only REGEX    the checks that match, of ${names.join()}
   --clients LIST  any of ${libraryNames.join()}
   --rounds N      the number of rounds after which a worse median fails (default: 6)
   --parallel N    the number of faults that run at the same time (default: one per two CPUs)
   --cycles N      how often churn goes through the sick states, in about a minute each (default: 3)
   --seed N        selects churn's victims and durations`,
 );
-const selected = options.only.split(",");
-for (const name of selected)
-  assert.ok(names.includes(name), `--only takes any of ${names.join()}, not ${name}`);
+const selected = select(names, options.only);
 
 const checkTimeoutMs = 3_600_000;
 /** A median of fewer rounds could pass by chance. */

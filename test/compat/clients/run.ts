@@ -2,10 +2,12 @@
  * `npm run suite -- clients`: runs real clients against the server binary, each with its own server. An
  * external client prints `PASS name` or `FAIL name: reason` for each check, followed by `DONE`.
  */
+
 import { basename, join } from "node:path";
 import { exec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import { Report } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
@@ -50,19 +52,18 @@ const clients = [
 const { options, binary, dir } = setUpSuite(
   "clients",
   {
-    only: { type: "string", default: clients.join() },
+    only: { type: "string" },
     run: { type: "string" },
     quick: { type: "boolean", default: false },
   },
-  `  --only LIST     any of ${clients.join()}
+  `  --only REGEX    the groups that match, of ${clients.join()}
   --run REGEX     only checks whose name matches ("etcdctl watch of a key")
   --quick         skip check perf, which takes a minute`,
 );
 
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const reports: Report[] = [];
-const only = options.only.split(",");
-for (const name of only) if (!clients.includes(name)) throw new Error(`unknown client in --only: ${name}`);
+const only = select(clients, options.only);
 
 if (only.includes("http")) {
   const report = newReport("http");

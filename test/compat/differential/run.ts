@@ -3,6 +3,7 @@
  * a single-member cluster. All responses must match, including errors, headers and watch events, byte for
  * byte wherever etcd is deterministic.
  */
+
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -10,6 +11,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Random, seedFrom } from "../../framework/random.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { RandomAuth } from "./auth.ts";
@@ -31,17 +33,14 @@ const { options, binary, dir } = setUpSuite(
     minutes: { type: "string", default: "1" },
   },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
-  --only thresholds
-                  aim at the thresholds of the storage format instead, with faults
+  --only REGEX    the groups that match: calls (the default), or thresholds, which aims at the thresholds of
+                  the storage format, with faults
   --minutes N     keep starting fresh server pairs for this long (default: 1)
   --calls N       calls per server pair (default: 1500)
   --seed N        seed of the first pair; incremented for each further pair`,
 );
 
-if (options.only !== undefined && options.only !== "thresholds") {
-  console.error(`unknown value of --only: ${options.only}; expected thresholds`);
-  process.exit(2);
-}
+const groups = select(["calls", "thresholds"], options.only, ["calls"]);
 
 const binaries = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
 const finalChecks = [
@@ -212,9 +211,10 @@ let seeds = 0;
 let failures = 0;
 do {
   try {
-    if (options.only === "thresholds") {
+    if (groups.includes("thresholds")) {
       await runThresholds(seed, { ...binaries, dir: join(dir, String(seed)) }, countOutcome);
-    } else {
+    }
+    if (groups.includes("calls")) {
       await oneSeed(seed, Number(options.calls));
       await keysOnlySeed(seed, Number(options.calls));
     }

@@ -3,12 +3,14 @@
  * builds Kubernetes from its Go modules, which takes 15 minutes and 2 GB of memory. DESIGN.md lists the
  * checks.
  */
+
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../framework/exec.ts";
 import { PostgresServer } from "../../framework/postgres.ts";
 import { Report } from "../../framework/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { kubernetesVersion, tool } from "../../framework/tools.ts";
 import { WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { runBenchmark } from "./benchmark.ts";
@@ -53,7 +55,7 @@ const { values: options } = parseArgs({
 if (options.help) {
   console.log(`usage: npm run suite -- kubernetes [options]
 ${commonHelp}
-  --only LIST     groups to run, from ${groups.join()}
+  --only REGEX    the groups that match, of ${groups.join()}
   --run REGEX     only checks whose name matches; passed to -test.run for the storage tests
   --shared-log    run the server on a shared log in a temporary PostgreSQL server, instead of Raft
   --witness       run every store as a pair with a witness; supports ${pairGroups.join()}
@@ -62,9 +64,7 @@ ${commonHelp}
   process.exit(0);
 }
 if (options.witness && options["shared-log"]) throw new Error("--witness needs Raft, not --shared-log");
-const known = options.witness ? pairGroups : groups;
-const only = options.only?.split(",") ?? known;
-for (const name of only) if (!known.includes(name)) throw new Error(`--only: expected ${known}, got ${name}`);
+const only = select(options.witness ? pairGroups : groups, options.only);
 const binary = serverBinary(options.server);
 const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);

@@ -1,5 +1,7 @@
 /** `npm run suite -- tooling`: standard API tools and shells work with the binary and the packed npm package. */
+
 import { Report } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { checkOpenApi } from "./openapi.ts";
 import { checkPackage } from "./package.ts";
@@ -15,11 +17,12 @@ const parts = {
 const { options, binary, dir } = setUpSuite(
   "tooling",
   { only: { type: "string" } },
-  `  --only LIST     comma-separated parts to run: ${Object.keys(parts).join(", ")}`,
+  `  --only REGEX    the groups that match, of ${Object.keys(parts).join(", ")}`,
 );
 
+const selected = select(Object.keys(parts), options.only);
 const report = new Report();
 for (const [name, check] of Object.entries(parts)) {
-  if (options.only?.split(",").includes(name) ?? true) await check({ binary, dir, report });
+  if (selected.includes(name)) await check({ binary, dir, report });
 }
 report.finish();

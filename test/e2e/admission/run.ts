@@ -4,6 +4,7 @@
  * lost, no request of a well-behaved client fails, and that client's p99 stays below one heartbeat interval. The last needs an
  * otherwise idle host.
  */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -21,6 +22,7 @@ import { GrpcClient } from "../../framework/grpc-client.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { Report } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { largeKey, patterns, type Target } from "./patterns.ts";
@@ -30,11 +32,13 @@ const { binary, dir, options } = setUpSuite(
   "admission",
   {
     seconds: { type: "string", default: "20" },
-    only: { type: "string", default: "each,all" },
+    only: { type: "string" },
   },
   `  --seconds N      the duration of each check (default: 20)
-  --only NAME,...  the checks to run; NAME+NAME runs patterns together. Names: ${names.join(", ")}, each (of these in turn), all`,
+  --only REGEX     the groups that match: each/PATTERN runs one pattern, and all runs them together.
+                   Patterns: ${names.join(", ")}`,
 );
+const groups = select([...names.map((name) => `each/${name}`), "all"], options.only);
 const report = new Report({ prefix: "admission" });
 const MiB = 1024 * 1024;
 const durationMs = Number(options.seconds) * 1000;
@@ -178,8 +182,10 @@ async function run(selected: readonly string[]) {
 }
 
 await report.check("undisturbed", () => run([]), durationMs + 60_000);
-for (const name of options.only.split(",").flatMap((name) => (name === "each" ? names : name)))
-  await report.check(name, () => run(name === "all" ? names : name.split("+")), durationMs + 60_000);
+for (const group of groups) {
+  const name = group.replace("each/", "");
+  await report.check(name, () => run(name === "all" ? names : [name]), durationMs + 60_000);
+}
 await Promise.all(servers.map((server) => server.kill()));
 report.finish();
 process.exit();

@@ -3,6 +3,7 @@
  * target fails. Meanwhile it restores random recovery points and compares them with a watch's history.
  * Finally it kills all members at once and restores the cluster.
  */
+
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,6 +14,7 @@ import { mustExec } from "../../framework/exec.ts";
 import { Random, seedFrom } from "../../framework/random.ts";
 import { Report, skip } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { checkAutomaticRestore } from "./automatic-restore.ts";
 import { checkEncryption } from "./encryption.ts";
@@ -35,7 +37,7 @@ const { options, binary, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: { type: "string", default: parts.join() },
+    only: { type: "string" },
     run: { type: "string" },
     files: { type: "string", default: "120000" },
     "timeline-files": { type: "string", default: "4096" },
@@ -45,8 +47,8 @@ const { options, binary, dir } = setUpSuite(
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --members N     number of members (default 3)
-  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings, encryption, large-upload, scale,
-                  auto-dir and auto-s3 (automatic restore), rclone
+  --only REGEX    the groups that match, of folder, disk and s3 (backup targets), localstack, s3-settings,
+                  encryption, large-upload, scale, auto-dir and auto-s3 (automatic restore), rclone
   --run REGEX     only checks whose name matches
   --mebibytes N   the size of the store for "large-upload" (default 1024)
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
@@ -66,10 +68,7 @@ const restores = Number(options.restores);
 const delayMs = 2_000;
 const report = new Report({ filter: options.run === undefined ? undefined : new RegExp(options.run) });
 console.log(`seed ${seed}`);
-const selected = options.only.split(",");
-const unknown = selected.find((name) => !parts.includes(name));
-if (unknown !== undefined)
-  throw new Error(`--only: unknown name "${unknown}", expected one of ${parts.join(", ")}`);
+const selected = select(parts, options.only);
 if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
 if (selected.includes("s3-settings")) await checkClientSettings(report, binary, join(dir, "s3-settings"));
 if (selected.includes("encryption")) await checkEncryption(report, binary, join(dir, "encryption"));

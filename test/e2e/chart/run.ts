@@ -1,6 +1,8 @@
 /** `npm run suite -- chart`: tests what the Helm chart in deploy/helm/etclite renders; see DESIGN.md. */
+
 import { join } from "node:path";
 import { Report } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { Helm } from "./helm.ts";
@@ -12,12 +14,11 @@ import { valueChecks } from "./values.ts";
 const parts = ["values", "kubernetes"];
 const { options, binary, dir } = setUpSuite(
   "chart",
-  { only: { type: "string", default: "values" }, run: { type: "string" } },
-  `  --only LIST     any of ${parts.join()} (values); kubernetes needs the kubernetes suite's builds
+  { only: { type: "string" }, run: { type: "string" } },
+  `  --only REGEX    the groups that match, of ${parts.join()} (default: values); kubernetes needs the kubernetes suite's builds
   --run REGEX     only checks whose name matches`,
 );
-const only = options.only.split(",");
-for (const name of only) if (!parts.includes(name)) throw new Error(`unknown part in --only: ${name}`);
+const only = select(parts, options.only, ["values"]);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 
 const helm = new Helm(await tool("helm"), join(dir, "helm"));

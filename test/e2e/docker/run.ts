@@ -17,8 +17,8 @@ import type { Setup } from "./scenario.ts";
 
 const { options, binary, dir } = setUpSuite(
   "docker",
-  { ...imageOption, run: { type: "string", default: "" } },
-  `${imageHelp}\n  --run REGEX     only checks whose name matches; each starts with "etcd" or "etclite"`,
+  { ...imageOption, only: { type: "string", default: "" } },
+  `${imageHelp}\n  --only REGEX    the checks that match; each starts with "etcd" or "etclite"`,
 );
 requireRootAnd({
   docker: "docker.io",
@@ -31,7 +31,7 @@ const etcd = await etcdDir();
 const testcontainers = { name: "@testcontainers/etcd", version: "12.1.0", command: "testcontainers-etcd" };
 const setup: Setup = {
   dir,
-  filter: options.run,
+  filter: options.only,
   images: { etcd: await etcdImage(), etclite: await etcliteImage(binary, dir, options.image) },
   etcdctl: join(etcd, "etcdctl"),
   node: await fetchBinary(node),

@@ -1,4 +1,5 @@
 /** `npm run suite -- kubelet`: runs the Helm chart on a real Kubernetes node; see DESIGN.md. */
+
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -7,6 +8,7 @@ import { requireRootAnd, runOnHost } from "../../framework/containers/host.ts";
 import { etcliteImage, imageHelp, imageOption, plainImage } from "../../framework/containers/images.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { toolsDir } from "../../framework/paths.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { prepareOnce } from "../../framework/tools.ts";
 import type { Setup } from "./node.ts";
@@ -22,11 +24,10 @@ const condaPackages = [
 
 const { options, binary, dir } = setUpSuite(
   "kubelet",
-  { ...imageOption, only: { type: "string", default: parts.join() } },
-  `${imageHelp}\n  --only LIST     any of ${parts.join()} (all)`,
+  { ...imageOption, only: { type: "string" } },
+  `${imageHelp}\n  --only REGEX    the groups that match, of ${parts.join()}`,
 );
-const only = options.only.split(",");
-for (const name of only) if (!parts.includes(name)) throw new Error(`unknown part in --only: ${name}`);
+const only = select(parts, options.only);
 requireRootAnd({
   containerd: "containerd",
   conntrack: "conntrack",

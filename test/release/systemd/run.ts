@@ -2,7 +2,9 @@
  * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the production guide, and injects faults.
  * Needs root.
  */
+
 import { Report } from "../../framework/report.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { checkCluster } from "./cluster.ts";
 import { diskChecks } from "./disks.ts";
@@ -14,7 +16,7 @@ import { processChecks } from "./process.ts";
 const { options, binary, dir } = setUpSuite(
   "systemd",
   {
-    only: { type: "string", default: "" },
+    only: { type: "string" },
     file: { type: "string" },
     jobs: { type: "string", default: "3" },
     inside: { type: "string" },
@@ -23,25 +25,23 @@ const { options, binary, dir } = setUpSuite(
   --file PATH     the package to test (default: one that is built from the server binary)
   --jobs N        checks that run at the same time (default: 3)`,
 );
+const groups = Object.entries({ process: processChecks, disk: diskChecks, init: initChecks });
+const names = groups.flatMap(([group, checks]) => Object.keys(checks).map((title) => `${group}: ${title}`));
+const selected = select(["cluster", ...names], options.only);
 if (options.inside === undefined) process.exit(await runInNamespaces(dir, binary, options.file));
 
 const lab = await enterLab(options.inside);
-const filter = new RegExp(options.only);
 const report = new Report();
-const jobs: (() => Promise<void>)[] = filter.test("cluster") ? [() => checkCluster(lab, report)] : [];
+const jobs: (() => Promise<void>)[] = selected.includes("cluster") ? [() => checkCluster(lab, report)] : [];
 
-for (const [group, checks] of Object.entries({
-  process: processChecks,
-  disk: diskChecks,
-  init: initChecks,
-})) {
+for (const [group, checks] of groups) {
   for (const [title, check] of Object.entries(checks)) {
     const name = `${group}: ${title}`;
     const onNewHost = async () => {
       await using host = await Host.create(lab);
       await host.explainFailure(() => check(host));
     };
-    if (filter.test(name)) jobs.push(() => report.check(name, onNewHost, 420_000));
+    if (selected.includes(name)) jobs.push(() => report.check(name, onNewHost, 420_000));
   }
 }
 

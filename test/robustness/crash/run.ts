@@ -1,8 +1,10 @@
 /** `npm run suite -- crash`: tests kills, corruption and disk stalls. See DESIGN.md for the checks. */
+
 import { join } from "node:path";
 import { randomFor, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { absenceTrials } from "./absence-trials.ts";
 import { corruptionTrials } from "./corruption-trials.ts";
@@ -15,11 +17,12 @@ import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 import { walTrials } from "./wal-trials.ts";
 
+const groups = ["kill", "damage", "sweep", "wal", "recovery", "stall", "full", "budget", "read-only"];
 const { options, binary, dir } = setUpSuite(
   "crash",
   {
-    only: { type: "string", default: "kill,damage,sweep" },
-    match: { type: "string", default: "" },
+    only: { type: "string" },
+    run: { type: "string", default: "" },
     kills: { type: "string", default: "100" },
     "sweep-step": { type: "string", default: "64" },
     damages: { type: "string", default: "60" },
@@ -28,9 +31,9 @@ const { options, binary, dir } = setUpSuite(
     "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
   },
-  `  --only LIST     any of kill,damage,sweep,wal,recovery,stall,full,budget,read-only (default: the first three; stall needs Linux and strace,
-                  and the last three need root on Linux, to mount disks)
-  --match REGEXP  only the checks with a matching name
+  `  --only REGEX    the groups that match, of ${groups.join()}
+                  (default: the first three; stall needs Linux and strace, and the last three need root on Linux, to mount disks)
+  --run REGEX     only checks whose name matches
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
   --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
@@ -41,7 +44,7 @@ const { options, binary, dir } = setUpSuite(
 );
 
 const seed = seedFrom(options.seed);
-const parts = options.only.split(",");
+const parts = select(groups, options.only, ["kill", "damage", "sweep"]);
 const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
   binary,
@@ -52,7 +55,7 @@ const common = {
 } as const;
 console.log(`seed ${seed}`);
 
-const report = new Report({ filter: new RegExp(options.match) });
+const report = new Report({ filter: new RegExp(options.run) });
 if (parts.includes("kill")) {
   const kills = Number(options.kills);
   await report.check(

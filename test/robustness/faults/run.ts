@@ -2,12 +2,14 @@
  * `npm run suite -- faults`: injects seeded faults into a three-member cluster and checks what clients
  * observe. See DESIGN.md.
  */
+
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { SharedDatabase } from "../../framework/cluster/shared-database.ts";
 import { seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { WitnessServer } from "../witness/test-witness.ts";
 import { FaultRun } from "./fault-run.ts";
@@ -18,19 +20,20 @@ import { checkWithPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
 import type { OnHistory } from "./register-keys.ts";
 
+const groups = ["lost-majority", "faults", "self-healing"];
 const { options, binary, dir } = setUpSuite(
   "faults",
   {
     minutes: { type: "string", default: "10" },
     seed: { type: "string" },
-    only: { type: "string", default: "lost-majority,faults" },
+    only: { type: "string" },
     "shared-log": { type: "boolean", default: false },
     witness: { type: "string" },
     steps: { type: "string", default: steps.join() },
     rounds: { type: "string", default: "40" },
     verbose: { type: "boolean", short: "v", default: false },
   },
-  `  --only LIST     any of lost-majority,faults,self-healing (default: the first two)
+  `  --only REGEX    the groups that match, of ${groups.join()} (default: the first two)
   --minutes N     duration of fault injection (default 10)
   --shared-log    runs the members on PostgreSQL, adds database faults, and omits lost-majority
   --witness KIND  runs two members with a witness in etcd, s3 or minio, cuts their links to it, and omits lost-majority
@@ -45,7 +48,7 @@ const startedMs = performance.now();
 const log = (line: string): void => {
   if (options.verbose) console.log(`${((performance.now() - startedMs) / 1000).toFixed(1)} s  ${line}`);
 };
-const parts = options.only.split(",");
+const parts = select(groups, options.only, ["lost-majority", "faults"]);
 const report = new Report();
 console.log(`seed ${seed}`);
 

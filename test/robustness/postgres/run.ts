@@ -1,4 +1,5 @@
 /** `npm run suite -- postgres`: tests the shared log against PostgreSQL servers that the suite starts itself. */
+
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -6,6 +7,7 @@ import { killAllPostgres } from "../../framework/postgres.ts";
 import { seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { memberErrors } from "./members/errors.ts";
 import { laggingStandby } from "./members/lagging.ts";
 import { connections, outages } from "./members/outages.ts";
@@ -27,7 +29,6 @@ import {
 import { storeErrors } from "./store-errors.ts";
 import { storeFailovers, storeRaces, storeWithStandby } from "./store-failures.ts";
 
-/** `--only a` selects the part `a` and every part `a/b`. */
 const parts: Readonly<Record<string, Part>> = {
   operations,
   "store/contract": plainContract,
@@ -54,34 +55,31 @@ const parts: Readonly<Record<string, Part>> = {
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
-    only: { type: "string", default: Object.keys(parts).join() },
+    only: { type: "string" },
     "etcd-dir": { type: "string" },
-    match: { type: "string" },
+    run: { type: "string" },
     seed: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
 });
-const wanted = options.only.split(",");
-const selects = (choice: string, name: string) => `${name}/`.startsWith(`${choice}/`);
-const unknown = wanted.find((choice) => !Object.keys(parts).some((name) => selects(choice, name)));
-if (options.help || unknown !== undefined) {
-  if (unknown !== undefined) console.log(`unknown part "${unknown}"`);
+if (options.help) {
   console.log(`usage: npm run suite -- postgres [options]
 ${commonHelp}
-  --only LIST     parts, or their names up to a slash: ${Object.keys(parts).join(", ")}
+  --only REGEX    the groups that match, of ${Object.keys(parts).join(", ")}
   --etcd-dir DIR  directory of etcd, etcdctl and etcdutl (default: 3.7.5, built from their Go modules)
-  --match REGEXP  run only the checks whose names match
+  --run REGEX     only checks whose name matches
   --seed S        repeat the random choices of a run, but not its timing`);
-  process.exit(options.help ? 0 : 2);
+  process.exit(0);
 }
 
+const selected = select(Object.keys(parts), options.only);
 const root = scratchDir("postgres-suite", options);
 const seed = seedFrom(options.seed);
-const filter = options.match === undefined ? undefined : new RegExp(options.match);
+const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const total = new Report();
 console.log(`seed ${seed}`);
 for (const [name, part] of Object.entries(parts)) {
-  if (!wanted.some((choice) => selects(choice, name))) continue;
+  if (!selected.includes(name)) continue;
   const report = new Report({ prefix: name, filter });
   const dir = join(root, name);
   mkdirSync(dir, { recursive: true });

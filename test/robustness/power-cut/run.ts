@@ -1,9 +1,11 @@
 /** `npm run suite -- power-cut`: cuts the power of the disk below a real Linux kernel. See DESIGN.md. */
+
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { randomFor, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { printTable } from "../../framework/table.ts";
 import { buildBootFiles, installPackages } from "./boot-files.ts";
@@ -18,7 +20,7 @@ import { DataLossError, runTrial, type TrialResult } from "./trial.ts";
 const { options, binary, dir } = setUpSuite(
   "power-cut",
   {
-    only: { type: "string", default: "" },
+    only: { type: "string" },
     seed: { type: "string" },
     samples: { type: "string", default: "4" },
     kernel: { type: "string", default: "linux-image-amd64" },
@@ -86,7 +88,12 @@ function chooseTrials(): Trial[] {
 
 const seed = seedFrom(options.seed);
 console.log(`seed ${seed}`);
-const queue = chooseTrials().filter(({ name }) => new RegExp(options.only).test(name));
+const trials = chooseTrials();
+const selected = select(
+  trials.map(({ name }) => name),
+  options.only,
+);
+const queue = trials.filter(({ name }) => selected.includes(name));
 const removesSyncs = queue.some(({ removedSync }) => removedSync !== undefined);
 
 await installPackages();

@@ -1,10 +1,12 @@
 /**
  * `npm run suite -- power`: simulates power failures that lose unsynced writes. See DESIGN.md for the checks.
  */
+
 import { join } from "node:path";
 import { randomFor, seedFrom } from "../../framework/random.ts";
 import { Report, skip } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
@@ -45,22 +47,23 @@ const ignoredSyncCases = [
 ];
 const lossesUntilFound = 20;
 
+const groups = [...Object.keys(parts), "lies"];
 const { options, binary, dir } = setUpSuite(
   "power",
   {
-    only: { type: "string", default: [...Object.keys(parts), "lies"].join() },
+    only: { type: "string" },
     rounds: { type: "string", default: "300" },
     workers: { type: "string", default: "24" },
     seed: { type: "string" },
   },
-  `  --only LIST     any of ${Object.keys(parts)},lies (default all)
+  `  --only REGEX    the groups that match, of ${groups.join()}
   --rounds N      total number of power failures (default 300)
   --workers N     concurrent writers (default 24)
   --seed S        reproduces a run's random choices, but not its timing`,
 );
 
 const seed = seedFrom(options.seed);
-const chosen = options.only.split(",");
+const chosen = select(groups, options.only);
 const rounds = Number(options.rounds);
 console.log(`seed ${seed}`);
 

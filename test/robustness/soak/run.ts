@@ -3,11 +3,13 @@
  * backups while clients write. The cluster must recover unattended, except from the last failure, in which
  * all keys are deleted.
  */
+
 import { join } from "node:path";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Random, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { printTable } from "../../framework/table.ts";
 import { accidents } from "./accidents.ts";
@@ -27,7 +29,7 @@ const { options, binary, dir } = setUpSuite(
     seed: { type: "string" },
   },
   `  --accidents N   number of accidents (20)
-  --only TEXT     only accidents whose name contains TEXT
+  --only REGEX    the accidents whose names match
   --minutes N     minimum duration over which they are spread (15)
   --kubernetes    also run a Kubernetes control plane on the cluster
   --seed S        repeat the random choices of a run, but not its timing`,
@@ -42,9 +44,7 @@ const random = new Random(seed);
 const report = new Report();
 const count = Number(options.accidents);
 const everyMs = (Number(options.minutes) * 60_000) / count;
-const names = Object.keys(accidents).filter(
-  (name) => options.only === undefined || name.includes(options.only),
-);
+const names = select(Object.keys(accidents), options.only);
 console.log(`seed ${seed}`);
 
 const world = await World.create(binary, dir, diskBytes);

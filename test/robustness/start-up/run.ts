@@ -6,12 +6,14 @@
  * 3. No revision is issued twice, and the term rises with every jump of the revision.
  * 4. Every refusal names the file and a remedy, which leads to a serving member even if it is interrupted.
  */
+
 import assert from "node:assert/strict";
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { type Random, randomFor, sampleByName, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
+import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { bugs, compileWith } from "./injected-bugs.ts";
 import { runSequence, type Step, stepNames } from "./sequences.ts";
@@ -21,8 +23,8 @@ import { originsOf, stateTrials, type Trial } from "./states.ts";
 const { options, binary, dir } = setUpSuite(
   "start-up",
   {
-    only: { type: "string", default: "" },
-    trials: { type: "string", default: "" },
+    only: { type: "string" },
+    run: { type: "string", default: "" },
     sample: { type: "string" },
     steps: { type: "string" },
     seed: { type: "string" },
@@ -30,7 +32,7 @@ const { options, binary, dir } = setUpSuite(
     bugs: { type: "boolean", default: false },
   },
   `  --only REGEX    the groups: state/MEMBERS/STATE/BACKUP/ORIGIN and sequence/MEMBERS/STATE/BACKUP
-  --trials REGEX  the trials of each group, such as "store.db zeroed"
+  --run REGEX     the trials of each group, such as "store.db zeroed"
   --sample N      run N random trials of each group (default: every state, and 20 sequences)
   --steps LIST    run this sequence, of ${stepNames.join()}
   --seed S        repeat the random choices of a run, but not its timing
@@ -93,7 +95,7 @@ async function runGroup(group: Group): Promise<void> {
   const all = await group.prepare(site, options.steps).catch((error) => void fail(group.name, error));
   await site.kill();
 
-  const matching = (all ?? []).filter(({ name }) => new RegExp(options.trials).test(name));
+  const matching = (all ?? []).filter(({ name }) => new RegExp(options.run).test(name));
   const groupSeed = randomFor(seed, group.name).next();
   const trials = sampleByName(groupSeed, matching, Number(options.sample ?? Infinity));
   for (const trial of trials) {
@@ -132,7 +134,11 @@ if (options.bugs) {
     await report.check(`"${bug.rule}" fails on a bug in ${bug.patch[0]}`, detect, 900_000);
   }
 } else {
-  const queue = groups.filter(({ name }) => new RegExp(options.only).test(name));
+  const selected = select(
+    groups.map(({ name }) => name),
+    options.only,
+  );
+  const queue = groups.filter(({ name }) => selected.includes(name));
   const work = async () => {
     while (queue.length > 0) await runGroup(queue.shift()!);
   };

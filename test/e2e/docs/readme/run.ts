@@ -4,6 +4,7 @@
  * starts the code under test. The ports are changed, to avoid conflicts with a server running on the
  * host; guides.ts lists the further substitutions for guides that span several hosts.
  */
+
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -19,6 +20,7 @@ import { Report } from "../../../framework/report.ts";
 import { fetchBinary, node as newNode } from "../../../framework/runtimes.ts";
 import { commonOptions, scratchDir } from "../../../framework/scratch.ts";
 import { ScriptRun } from "../../../framework/script-run.ts";
+import { select } from "../../../framework/select.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { tool } from "../../../framework/tools.ts";
 import { type Document, documents } from "./documents.ts";
@@ -33,11 +35,16 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- readme [options]
-  --only PATH     one of ${documents.map(({ path }) => path).join(", ")}; uses the binary in dist
+  --only REGEX    the documents that match, of ${documents.map(({ path }) => path).join(", ")}; uses the binary in dist
   --dir PATH      parent of the temporary directory (default: the system's)
   --keep          keep the temporary directory`);
   process.exit(0);
 }
+
+const selected = select(
+  documents.map(({ path }) => path),
+  options.only,
+);
 
 /** Most of the time is spent in `npm test` and in downloads from npm and PyPI. */
 const minutesMax = 20;
@@ -48,8 +55,7 @@ const binaryDir = join(options.only === undefined ? clone : repository, "dist");
 const reports: Report[] = [];
 
 await copyRepository(clone);
-for (const document of documents)
-  if (options.only === undefined || options.only === document.path) await runDocument(document);
+for (const document of documents) if (selected.includes(document.path)) await runDocument(document);
 const total = new Report();
 total.addAll(reports);
 total.finish();

@@ -1,4 +1,5 @@
 /** `npm run suite -- leases`: clientv3 keeps many leases alive in a cluster whose members are 25 ms apart, and none is lost. */
+
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
@@ -10,6 +11,7 @@ import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { PeerNetwork } from "../../../framework/cluster/peer-network.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { Report } from "../../../framework/report.ts";
+import { select } from "../../../framework/select.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { tool } from "../../../framework/tools.ts";
 
@@ -36,14 +38,15 @@ const scenarios: Readonly<Record<string, Scenario>> = {
 const { options, binary, dir } = setUpSuite(
   "leases",
   {
-    only: { type: "string", default: Object.keys(scenarios).join() },
+    only: { type: "string" },
     ttl: { type: "string", default: "10" },
     etcd: { type: "string" },
   },
-  `  --only LIST     any of ${Object.keys(scenarios).join()}
+  `  --only REGEX    the checks that match, of ${Object.keys(scenarios).join()}
   --ttl SECONDS   the TTL of the leases (default 10)
   --etcd PATH     the etcd binary for mixed clusters (default: built from source)`,
 );
+const selected = select(Object.keys(scenarios), options.only);
 const ttlSeconds = Number(options.ttl);
 const client = await goClient();
 
@@ -103,9 +106,8 @@ async function run(name: string, scenario: Scenario): Promise<void> {
 }
 
 const report = new Report();
-for (const name of options.only.split(",")) {
-  const scenario = scenarios[name];
-  assert.ok(scenario, `unknown scenario ${name}; expected one of ${Object.keys(scenarios).join()}`);
+for (const name of selected) {
+  const scenario = scenarios[name]!;
   await report.check(
     `${name}: none of ${scenario.leases} leases is lost`,
     () => run(name, scenario),

@@ -23,7 +23,7 @@ const { options, binary, dir } = setUpSuite(
     "delay-ms": { type: "string", default: "50" },
     "rss-mib": { type: "string", default: "1024" },
   },
-  `  --only PATTERN  run only the checks whose names match
+  `  --only REGEX    run only the checks whose names match
   --delay-ms N    maximum latency of a concurrent request, which takes up to three event-loop iterations (50)
   --rss-mib N     maximum RSS of the server (1024)`,
 );
