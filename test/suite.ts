@@ -2,7 +2,9 @@
  * `npm run suite -- NAME [options]` runs a suite, or lists the suites if NAME is omitted. See README.md in
  * this directory.
  */
+import { basename } from "node:path";
 import { pathToFileURL } from "node:url";
+import { runTestSuite } from "./framework/run-test-suite.ts";
 import { suites } from "./framework/suites.ts";
 
 // Remove the name from argv; the suite parses the remaining options.
@@ -17,4 +19,6 @@ if (script === undefined) {
   );
   process.exit(2);
 }
-await import(pathToFileURL(script).href);
+
+if (basename(script) === "suite.ts") await runTestSuite(name, script);
+else await import(pathToFileURL(script).href);

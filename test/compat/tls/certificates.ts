@@ -1,10 +1,10 @@
 /** Compares which certificates etclite and a real etcd accept from clients, peers and servers. */
 import assert from "node:assert/strict";
 import { request } from "node:https";
+import { it } from "node:test";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { type CertificateSpec, type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../framework/exec.ts";
-import type { Report } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 import { host, type World } from "./world.ts";
@@ -150,11 +150,11 @@ async function groups(): Promise<Group[]> {
 /** The hint in a log line or error about a certificate that BoringSSL rejects. */
 const reissueHint = /lacks \\*"digital signature\\*".*reissue it/;
 
-export async function certificateChecks(world: World, report: Report): Promise<void> {
+export async function certificateChecks(world: World): Promise<void> {
   const etcd = await tool("etcd");
   for (const [i, group] of (await groups()).entries()) {
     const trustedCaFile = world.put(`group-${i}.crt`, concatPem(...group.cas));
-    await report.check(`clients and members, when ${group.name} is trusted`, async () => {
+    it(`clients and members, when ${group.name} is trusted`, async () => {
       const flags = (ports: Ports) => mutualFlags(world, trustedCaFile, ports);
       const reference = await world.start(flags, { binary: etcd });
       const etclite = await world.start(flags);
@@ -174,9 +174,7 @@ export async function certificateChecks(world: World, report: Report): Promise<v
       }
       await Promise.all([reference.stop(), etclite.stop()]);
     });
-    await report.check(`servers, when ${group.name} is trusted`, () =>
-      checkServerCertificates(world, group, trustedCaFile),
-    );
+    it(`servers, when ${group.name} is trusted`, () => checkServerCertificates(world, group, trustedCaFile));
   }
 }
 

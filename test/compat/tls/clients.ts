@@ -4,10 +4,10 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
+import { it } from "node:test";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../framework/ports.ts";
-import type { Report } from "../../framework/report.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { host, linesOf, type World } from "./world.ts";
 
@@ -30,32 +30,29 @@ function get(url: string, ca: string): Promise<{ status: number; body: string }>
   });
 }
 
-export async function clientChecks(world: World, report: Report): Promise<void> {
+export function clientChecks(world: World): void {
   const own = [`--cert-file=${world.path("server.crt")}`, `--key-file=${world.path("server.key")}`];
   const mutual = [...own, `--trusted-ca-file=${world.path("ca.crt")}`, "--client-cert-auth"];
   const ca = world.ca.cert;
 
-  await report.check(
-    "serves gRPC, HTTP/1.1, health and metrics over TLS, and plaintext on the same port",
-    async () => {
-      const metrics = `https://127.0.0.1:${await freePort()}`;
-      const server = await world.start(({ client }) => [
-        ...own,
-        ...clientUrls(`https://${client},http://${client}`),
-        `--listen-metrics-urls=${metrics}`,
-      ]);
-      const secure = `https://127.0.0.1:${server.clientPort}`;
-      assert.equal((await world.ctl(secure, ...world.caFlags, "put", "a", "1")).stdout, "OK\n");
-      assert.equal((await world.ctl(server.url, "get", "a")).stdout, "a\n1\n");
-      assert.match((await get(`${secure}/health`, ca)).body, /"health":"true"/);
-      assert.match((await get(`${secure}/metrics`, ca)).body, /etcd_server_has_leader 1/);
-      assert.match((await get(`${metrics}/metrics`, ca)).body, /etcd_server_has_leader 1/);
-      assert.match((await get(`${metrics}/health`, ca)).body, /"health":"true"/);
-      await server.stop();
-    },
-  );
+  it("serves gRPC, HTTP/1.1, health and metrics over TLS, and plaintext on the same port", async () => {
+    const metrics = `https://127.0.0.1:${await freePort()}`;
+    const server = await world.start(({ client }) => [
+      ...own,
+      ...clientUrls(`https://${client},http://${client}`),
+      `--listen-metrics-urls=${metrics}`,
+    ]);
+    const secure = `https://127.0.0.1:${server.clientPort}`;
+    assert.equal((await world.ctl(secure, ...world.caFlags, "put", "a", "1")).stdout, "OK\n");
+    assert.equal((await world.ctl(server.url, "get", "a")).stdout, "a\n1\n");
+    assert.match((await get(`${secure}/health`, ca)).body, /"health":"true"/);
+    assert.match((await get(`${secure}/metrics`, ca)).body, /etcd_server_has_leader 1/);
+    assert.match((await get(`${metrics}/metrics`, ca)).body, /etcd_server_has_leader 1/);
+    assert.match((await get(`${metrics}/health`, ca)).body, /"health":"true"/);
+    await server.stop();
+  });
 
-  await report.check("serves a separate HTTP port over TLS", async () => {
+  it("serves a separate HTTP port over TLS", async () => {
     const http = `https://127.0.0.1:${await freePort()}`;
     const server = await world.start(({ client }) => [
       ...own,
@@ -67,7 +64,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("plain HTTP on a TLS port gets an explanatory error", async () => {
+  it("plain HTTP on a TLS port gets an explanatory error", async () => {
     const server = await world.start(({ client }) => [...own, ...clientUrls(`https://${client}`)]);
     const { status, body } = await get(`${server.url}/health`, ca);
     assert.deepEqual([status, body], [400, "Client sent an HTTP request to an HTTPS server.\n"]);
@@ -76,14 +73,14 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("TLS on a plaintext port is logged", async () => {
+  it("TLS on a plaintext port is logged", async () => {
     const server = await world.start(() => []);
     await assert.rejects(get(`https://127.0.0.1:${server.clientPort}/health`, ca));
     assert.equal((await rejection(server))["error"], "tls: TLS is not enabled on this port");
     await server.stop();
   });
 
-  await report.check("clients must present a certificate that is not revoked", async () => {
+  it("clients must present a certificate that is not revoked", async () => {
     const revoked = await world.ca.issue({ commonName: "revoked", usage: "client" });
     world.putPair("revoked", revoked);
     const list = world.put("revoked.crl", await world.ca.revoke([revoked.serialNumber]));
@@ -111,12 +108,12 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("certificates and CAs are rotated without a restart", () => rotation(world));
-  await report.check("a self-signed certificate is generated only once", () => autoTls(world));
-  await report.check("TLS can be configured in the YAML file", () => fromYaml(world));
-  await report.check("unix and unixs", () => unixSockets(world));
+  it("certificates and CAs are rotated without a restart", () => rotation(world));
+  it("a self-signed certificate is generated only once", () => autoTls(world));
+  it("TLS can be configured in the YAML file", () => fromYaml(world));
+  it("unix and unixs", () => unixSockets(world));
 
-  await report.check("invalid TLS settings are rejected at startup", async () => {
+  it("invalid TLS settings are rejected at startup", async () => {
     const invalidSettings: [string[], RegExp][] = [
       [
         [],

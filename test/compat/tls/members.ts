@@ -1,10 +1,10 @@
 /** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
+import { it } from "node:test";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import type { Report } from "../../framework/report.ts";
 import { tool } from "../../framework/tools.ts";
 import { host, linesOf, type World } from "./world.ts";
 
@@ -30,7 +30,7 @@ async function replicates(world: World, servers: readonly ClusterMember[]): Prom
   }
 }
 
-export async function memberChecks(world: World, report: Report): Promise<void> {
+export async function memberChecks(world: World): Promise<void> {
   world.putPair("member", await world.ca.issue({ commonName: "member", ...host }));
   const intermediate = await TestCa.create("middle", { signer: world.ca });
   world.put("middle.crt", intermediate.cert);
@@ -58,14 +58,14 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
     ],
   ];
   for (const [at, [name, kinds, security]] of clusters.entries()) {
-    await report.check(name, async () => {
+    it(name, async () => {
       await using cluster = await startCluster(world, world.path(`cluster-${at}`), kinds, security);
       await replicates(world, cluster.members);
       await cluster.stop();
     });
   }
 
-  await report.check("a peer whose address does not match its certificate is rejected", async () => {
+  it("a peer whose address does not match its certificate is rejected", async () => {
     world.putPair("elsewhere", await world.ca.issue({ commonName: "member", ips: ["10.9.8.7"] }));
     const elsewhere = [
       ...mutual,

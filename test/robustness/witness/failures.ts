@@ -5,8 +5,7 @@ import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { httpGet } from "../../framework/http.ts";
-import { skip } from "../../framework/report.ts";
-import { DiskStall, filesOf, stallsUnsupportedReason } from "../crash/disk-stall.ts";
+import { DiskStall, filesOf } from "../crash/disk-stall.ts";
 import type { Pair } from "./pair.ts";
 import { type TestWitness, WitnessServer, witnessMetric } from "./test-witness.ts";
 
@@ -47,8 +46,6 @@ async function kill(victim: ClusterMember, { cluster }: Pair) {
 }
 
 async function stall({ server, dataDir }: ClusterMember) {
-  const reason = stallsUnsupportedReason();
-  if (reason !== undefined) skip(reason);
   const files = filesOf(dataDir, ["log", "store"]);
   const stalled = await DiskStall.begin({ pid: server!.pid, files, traceFile: `${dataDir}.strace` });
   return () => stalled.end();

@@ -1,30 +1,22 @@
 /** `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the witness's traffic. */
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { after, afterEach, describe, it } from "node:test";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
+import { exec } from "../../framework/exec.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
-import { Report } from "../../framework/report.ts";
-import { keepScratchDirs } from "../../framework/scratch.ts";
-import { setUpSuite } from "../../framework/suite.ts";
+import { withTimeout } from "../../framework/report.ts";
+import { binary, dir } from "../../framework/suite-environment.ts";
+import { stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import { type Context, failures } from "./failures.ts";
 import { Pair } from "./pair.ts";
 import { WitnessServer, witnessMetric } from "./test-witness.ts";
 
-const { options, binary, dir } = setUpSuite(
-  "witness",
-  {
-    only: { type: "string", default: "etcd,s3" },
-    match: { type: "string", default: "" },
-    "pause-ms": { type: "string", default: "3000" },
-  },
-  `  --only LIST     the witness's stores: etcd, s3 (SeaweedFS), minio (from the PATH)
-  --match REGEXP  run only the checks whose names match
-  --pause-ms N    the longest acceptable pause of writes (default 3000)`,
-);
-
+/** The longest acceptable pause of writes. */
+const pauseMsMax = 3_000;
 const checksPerDay = 2 * 24;
 const bytesPerDayMax = 1_000_000;
 
@@ -111,42 +103,52 @@ const scenarios = {
   "Wrong credentials are reported": wrongCredentials,
 };
 
-const total = new Report();
-await total.check("every row of the guide has a scenario", () =>
-  assert.deepEqual(Object.keys(failures), documentedFailures("docs/operations/witness.md")),
+it("every row of the guide has a scenario", () =>
+  assert.deepEqual(Object.keys(failures), documentedFailures("docs/operations/witness.md")));
+
+// The suite builds etcd and SeaweedFS, but takes MinIO from the PATH.
+const hasMinio = await exec("minio", ["--version"]).then(
+  () => true,
+  () => false,
 );
-let pairCount = 0;
-for (const kind of options.only.split(",")) {
-  const report = new Report({ prefix: `${kind}:`, filter: new RegExp(options.match) });
-  const hub = await WitnessServer.start(kind, join(dir, kind));
-  for (const [name, scenario] of Object.entries(scenarios)) {
+const kinds = hasMinio ? ["etcd", "s3", "minio"] : ["etcd", "s3"];
+
+for (const kind of kinds) {
+  describe(`${kind}:`, () => {
+    let hub: WitnessServer;
     let pair: Pair | undefined;
-    const pauses: number[] = [];
+
+    after(() => hub?.close());
+    afterEach(async () => {
+      await pair?.close();
+      pair = undefined;
+    });
+
     const start: Context["start"] = async ({ witness, settings } = {}) => {
-      pair = await Pair.start(
-        binary,
-        join(dir, `pair-${++pairCount}`),
-        witness ?? (await hub.newWitness()),
-        settings,
-      );
+      const pairDir = mkdtempSync(join(dir, "pair-"));
+      pair = await Pair.start(binary, pairDir, witness ?? (await hub.newWitness()), settings);
       return pair;
     };
-    const run = async () => {
+
+    async function run(scenario: (context: Context) => Promise<void>): Promise<void> {
+      const pauses: number[] = [];
       await scenario({ hub, start, onPause: (ms) => pauses.push(ms) });
       if (pauses.length > 0) console.log(`     writes paused for ${pauses.join(" and ")} ms`);
       await pair!.untilWritten();
       await pair!.assertNothingLost();
       assert.ok(
-        pauses.every((ms) => ms <= Number(options["pause-ms"])),
+        pauses.every((ms) => ms <= pauseMsMax),
         "writes paused for too long",
       );
-    };
-    await report.check(name, run, 180_000);
-    await pair?.close();
-  }
-  await hub.close();
-  total.addAll([report]);
+    }
+
+    for (const [name, scenario] of Object.entries(scenarios)) {
+      const skip = name.endsWith("disk stalls") ? stallsUnsupportedReason() : undefined;
+      // Bun ignores the timeout of a `before` hook, so the first selected scenario builds and starts the store.
+      it(name, { timeout: 3_600_000, skip }, async () => {
+        hub ??= await WitnessServer.start(kind, join(dir, kind));
+        await withTimeout(run(scenario), 180_000);
+      });
+    }
+  });
 }
-if (total.failures.length > 0) keepScratchDirs();
-total.finish();
-process.exit();

@@ -1,0 +1,16 @@
+/**
+ * `npm run suite -- tls`: tests the compiled binary's TLS with etcdctl and in mixed clusters with etcd. The
+ * first run needs Go to build etcd.
+ */
+import { describe } from "node:test";
+import { binary, dir } from "../../framework/suite-environment.ts";
+import { certificateChecks } from "./certificates.ts";
+import { clientChecks } from "./clients.ts";
+import { memberChecks } from "./members.ts";
+import { World } from "./world.ts";
+
+const world = await World.create(dir, binary);
+
+describe("certificates", () => certificateChecks(world));
+describe("clients", () => clientChecks(world));
+describe("members", () => memberChecks(world));
