@@ -38,7 +38,7 @@ export interface Shape {
   readonly syncDelayMs?: number;
 }
 
-/** Settings of the `cold`, `applications`, `slow-disk`, `protocols` and `quiet` workloads. */
+/** Settings of the `cold`, `applications`, `slow-disk` and `quiet` workloads. */
 export interface ApplicationOptions {
   readonly workloads: readonly string[];
   /** Undefined selects the deployments whose results are published. */

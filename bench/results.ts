@@ -1,12 +1,9 @@
 /** Collects samples by metric and subject. The reported value of a metric is the median of its samples. */
 import { type Cell, table } from "../test/framework/table.ts";
 
-/** kine implements a subset of the etcd API on top of a SQL database. */
-export const kineSubjects = ["kine on SQLite", "kine on PostgreSQL"] as const;
-
 /** What one member on a shared log, which has the name "etclite", is compared with. The last two are clusters of two members. */
 export const sharedLogSubjects = [
-  kineSubjects[1],
+  "kine on PostgreSQL",
   "etclite on its WAL",
   "leader of two",
   "follower of two",
@@ -21,7 +18,7 @@ export type SubjectName =
   | "reference"
   | "fastetcd"
   | "etclite"
-  | (typeof kineSubjects | typeof sharedLogSubjects | typeof embeddedSubjects)[number];
+  | (typeof sharedLogSubjects | typeof embeddedSubjects)[number];
 
 export interface Metric {
   readonly title: string;
@@ -91,7 +88,7 @@ export class Results {
     return baseline !== undefined && value !== undefined && baseline > 0 ? value / baseline : undefined;
   }
 
-  /** Renders all metrics. The comparisons with kine and those of the shared log get separate tables. */
+  /** Renders all metrics. Those of the shared log get a separate table. */
   markdown(): string {
     const render = (
       title: string,
@@ -111,7 +108,7 @@ export class Results {
       return rows.length === 0 ? [] : [`### ${title}`, table(head, rows)];
     };
     const all = [...this.#metrics.values()].filter(({ hasOwnTable }) => !hasOwnTable);
-    const [kine, kineOnPostgres] = kineSubjects;
+    const [kineOnPostgres] = sharedLogSubjects;
     return [
       ...this.#sections,
       ...render(
@@ -119,12 +116,6 @@ export class Results {
         [this.baseline, "etclite"],
         this.baseline,
         all.filter(({ against }) => against === undefined),
-      ),
-      ...render(
-        "Compared with kine",
-        [this.baseline, ...kineSubjects, "etclite"],
-        kine,
-        all.filter(({ against }) => against === kine),
       ),
       ...render(
         `Shared log, compared with ${kineOnPostgres}`,
@@ -161,9 +152,7 @@ export class Results {
       [this.baseline]: this.#summary(metric.title, this.baseline),
       ours: this.#summary(metric.title, "etclite"),
       ...(metric.against !== undefined &&
-        Object.fromEntries(
-          [...kineSubjects, ...sharedLogSubjects].map((name) => [name, this.#summary(metric.title, name)]),
-        )),
+        Object.fromEntries(sharedLogSubjects.map((name) => [name, this.#summary(metric.title, name)]))),
     }));
   }
 

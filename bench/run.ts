@@ -61,24 +61,22 @@ ${commonHelp}
                   a directory with kube-apiserver and kube-controller-manager (default: built from their Go modules)
   --no-etcd       measure etclite only
   --only REGEX    the workloads that match, of ${allNames.join()}
-                  (default ${publishedNames.join()}; memory, latency, reads and start share one data set)
+                  (default ${publishedNames.join()}; memory and start share one data set)
   --rounds N      rounds of each throughput run (default 3)
   --keys N        number of keys in the large store (default 1,000,000)
-  --minutes N     duration of the steady, quiet or aging load on each server (default 10)
+  --minutes N     duration of the quiet, aging or shared-log-size load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
   --page          also record the results, and regenerate docs/reference/performance.md and the README's chart
   --json FILE     also write the results to FILE as JSON
 
-Options of cold, applications and protocols:
+Options of cold and applications:
   --warm-up SECONDS     load before each measurement (default 8)
   --seconds SECONDS     duration of each measurement (default 8)
   --value-scale FACTOR  multiplier for all value sizes (default 1)
   --flag=FLAG           additional flag for both servers; repeatable
   --etclite-flag=FLAG   additional flag for etclite only; repeatable
-
-Options of cold and applications (--workloads also for growth):
-  --workloads LIST      ${comparedNames.join()}
+  --workloads LIST      also for growth: ${comparedNames.join()}
   --shapes LIST         cluster (${shapes.cluster.title}), plain (without TLS), single (one member)
   --peer-latency MS     one-way latency between members (default 0)`);
   process.exit(0);

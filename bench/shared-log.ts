@@ -8,12 +8,24 @@ import { ServerProcess } from "../test/framework/server-process.ts";
 import { TestClient } from "../test/framework/test-client.ts";
 import { buildGoBinary, tool } from "../test/framework/tools.ts";
 import { type Context, mebibytes, sleep, withServer } from "./context.ts";
-import { type KubernetesResult, withKine } from "./kine.ts";
-import type { Percentiles } from "./million.ts";
+import { withKine } from "./kine.ts";
 import { startPostgres, withDatabase } from "./postgres.ts";
 import { type Metric, type SubjectName, sharedLogSubjects } from "./results.ts";
 
 const [onPostgres, onWal, atLeader, atFollower] = sharedLogSubjects;
+
+/** Latency percentiles as printed by `bench/load`. */
+interface Percentiles {
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+interface KubernetesResult {
+  readonly getsPerSecond: number;
+  readonly listedPerSecond: number;
+  readonly updatesPerSecond: number;
+  readonly event: Percentiles;
+}
 
 interface Bench extends Context {
   readonly postgres: PostgresServer;
@@ -78,7 +90,7 @@ async function compareWithKine(bench: Bench): Promise<void> {
   const runs = [
     () =>
       withDatabase(bench.postgres, (url) =>
-        withKine(bench, kine, [`--endpoint=${url}`], (port) => kubernetes(bench, onPostgres, port)),
+        withKine(bench, kine, url, (port) => kubernetes(bench, onPostgres, port)),
       ),
     () => withMembers(bench, 1, ([member]) => measure("etclite", member!)),
     () => withServer(bench, bench.subjects.at(-1)!, (server) => measure(onWal, server)),

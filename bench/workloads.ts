@@ -2,22 +2,18 @@
  * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
  */
 import { aging } from "./aging.ts";
-import { applications, protocols } from "./applications.ts";
-import { catchup } from "./cluster/catchup.ts";
+import { applications } from "./applications.ts";
 import { failover } from "./cluster/failover.ts";
 import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
 import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
-import { compareWithKine } from "./kine.ts";
 import { kubernetes } from "./kubernetes.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
 import { sharedLog } from "./shared-log.ts";
 import { slowDisk } from "./slow-disk.ts";
 import { startup } from "./startup.ts";
-import { steady } from "./steady.ts";
-import { watches } from "./watches.ts";
 
 interface Workload {
   /**
@@ -51,16 +47,11 @@ export const workloads: readonly Workload[] = [
   { names: ["applications"], run: applications },
   { names: ["growth"], run: growth },
   { names: ["slow-disk"], run: slowDisk },
-  { names: ["protocols"], run: protocols },
-  { names: ["watches"], run: watches },
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },
   { names: ["aging"], run: aging },
-  { names: ["steady"], run: steady },
-  { names: ["memory", "latency", "reads", "start"], run: million },
-  { names: ["kine"], run: compareWithKine },
+  { names: ["memory", "start"], run: million },
   { names: ["shared-log", "shared-log-size", "shared-log-load"], run: sharedLog },
   { names: ["failover"], run: failover },
-  { names: ["catchup"], run: catchup },
 ];

@@ -30,14 +30,8 @@ var applications = map[string]preparation{
 	"register":        registrations,
 	"mutex":           contendedMutex,
 	"queue":           workQueue,
-	"json-put":        unaryPuts(jsonProtocol),
-	"json-get":        unaryGets(jsonProtocol),
-	"grpc-put":        unaryPuts(grpcProtocol),
-	"grpc-get":        unaryGets(grpcProtocol),
-	"grpc-web-put":    unaryPuts(grpcWebProtocol),
-	"grpc-web-get":    unaryGets(grpcWebProtocol),
-	"connect-put":     unaryPuts(connectProtocol),
-	"connect-get":     unaryGets(connectProtocol),
+	"json-put":        jsonCalls(jsonConnection.put, 1),
+	"json-get":        jsonCalls(jsonConnection.get, 0),
 }
 
 // overwrites puts a new value to a random key of the table in every step.

@@ -3,13 +3,10 @@
 //	load application -workload pods -urls URL -pids PID      an application workload through clientv3 or HTTP
 //	load fill    -endpoint 127.0.0.1:2379 -keys 1000000      puts distinct keys, then verifies them
 //	load database -file snapshot.db -keys 20000000           writes the same keys to an etcd database file, for a restore
-//	load latency -endpoint 127.0.0.1:2379 -keys 1000000      paced puts during reads of all keys
-//	load reads   -endpoint 127.0.0.1:2379 -keys 1000000      random ranges and counts under concurrent writes
-//	load stream  -endpoint 127.0.0.1:2379 -keys 1000000      reads all keys with RangeStream
 //	load creates -endpoint 127.0.0.1:2379                    Kubernetes-style creates
 //	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
 //	load serial  -endpoint 127.0.0.1:2379                    latency of updates and gets, one at a time
-//	load steady  -endpoint 127.0.0.1:2379 -rate 5000         puts and gets at a fixed rate, with watches and compaction
+//	load steady  -endpoint 127.0.0.1:2379                    puts and gets, with watches and compaction
 package main
 
 import (
@@ -29,7 +26,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: load application|fill|database|latency|reads|stream|creates|kubernetes|serial|steady [flags]")
+		fail("usage: load application|fill|database|creates|kubernetes|serial|steady [flags]")
 	}
 	var result any
 	var err error
@@ -40,12 +37,6 @@ func main() {
 		result, err = fill(os.Args[2:])
 	case "database":
 		result, err = database(os.Args[2:])
-	case "latency":
-		result, err = latency(os.Args[2:])
-	case "reads":
-		result, err = reads(os.Args[2:])
-	case "stream":
-		result, err = stream(os.Args[2:])
 	case "creates":
 		result, err = creates(os.Args[2:])
 	case "kubernetes":

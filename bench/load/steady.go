@@ -5,8 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -18,29 +16,22 @@ import (
 )
 
 type steadyResult struct {
-	PerSecond float64     `json:"perSecond"`
-	Puts      percentiles `json:"puts"`
-	Gets      percentiles `json:"gets"`
-	// Delay between the scheduled and the actual send time: the share of the latency caused by the load generator.
-	Late percentiles `json:"late"`
-	// Puts that the server rejected with "too many requests". Their latencies are included.
+	PerSecond float64 `json:"perSecond"`
+	// Puts that the server rejected with "too many requests".
 	Rejected int64 `json:"refused"`
 }
 
-// steady alternates puts and gets while every key is watched and the history is compacted periodically. With a rate, requests
-// start on schedule without waiting for earlier responses, and latency is measured from the scheduled start.
-// Without a rate, `connections` x `streams` requests are kept in flight to measure peak throughput.
+// steady alternates puts and gets while every key is watched and the history is compacted periodically.
+// It keeps `connections` x `streams` requests in flight.
 func steady(args []string) (*steadyResult, error) {
 	data := &dataSet{}
 	set := flag.NewFlagSet("steady", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
 	connections := set.Int("connections", 10, "connections")
-	streams := set.Int("streams", 100, "concurrent requests per connection when -rate is 0")
-	rate := set.Float64("rate", 0, "requests per second")
+	streams := set.Int("streams", 100, "concurrent requests per connection")
 	during := set.Duration("during", time.Minute, "duration of the run")
 	compact := set.Duration("compact", 10*time.Second, "compaction interval; each compaction retains one interval of history")
-	slow := set.Duration("slow", 0, "report requests slower than this")
 	set.Parse(args)
 	debug.SetGCPercent(1000) // the load generator shares CPUs with the server
 	ctx, cancel := context.WithTimeout(context.Background(), *during+10*time.Minute)
@@ -63,13 +54,7 @@ func steady(args []string) (*steadyResult, error) {
 	defer stop()
 	go load.compact(compacting, *compact)
 	started := time.Now()
-	if *rate > 0 {
-		load.times = make([]time.Duration, int(*rate*during.Seconds()))
-		load.late = make([]time.Duration, len(load.times))
-		load.openLoop(ctx, *rate)
-	} else {
-		load.closedLoop(ctx, *streams, *during)
-	}
+	load.closedLoop(ctx, *streams, *during)
 	seconds := time.Since(started).Seconds()
 	if err := load.failure(); err != nil {
 		return nil, err
@@ -77,34 +62,16 @@ func steady(args []string) (*steadyResult, error) {
 	if err := events.await(load.puts.Load()); err != nil {
 		return nil, err
 	}
-	result := &steadyResult{PerSecond: float64(load.done.Load()) / seconds, Rejected: load.rejected.Load()}
-	if *rate > 0 {
-		printSlow(load.times, *rate, *slow)
-		var puts, gets []time.Duration
-		for n, elapsed := range load.times {
-			if n%2 == 0 {
-				puts = append(puts, elapsed)
-			} else {
-				gets = append(gets, elapsed)
-			}
-		}
-		result.Puts, result.Gets, result.Late = percentilesOf(puts), percentilesOf(gets), percentilesOf(load.late)
-	}
-	return result, nil
+	return &steadyResult{PerSecond: float64(load.done.Load()) / seconds, Rejected: load.rejected.Load()}, nil
 }
 
-// inFlightMax is the number of in-flight requests above which the server is considered overloaded.
-const inFlightMax = 200_000
-
 type steadyLoad struct {
-	data    *dataSet
-	clients []pb.KVClient
-	// Latency and send delay by request number. Recorded only with a rate.
-	times, late []time.Duration
-	puts, done  atomic.Int64
-	rejected    atomic.Int64
-	revision    atomic.Int64
-	failed      atomic.Pointer[error]
+	data       *dataSet
+	clients    []pb.KVClient
+	puts, done atomic.Int64
+	rejected   atomic.Int64
+	revision   atomic.Int64
+	failed     atomic.Pointer[error]
 }
 
 func (l *steadyLoad) fail(err error) { l.failed.CompareAndSwap(nil, &err) }
@@ -171,28 +138,6 @@ func (l *steadyLoad) closedLoop(ctx context.Context, streams int, during time.Du
 			for time.Now().Before(end) && l.failure() == nil {
 				l.request(ctx, int(next.Add(1))-1)
 			}
-		})
-	}
-	wait.Wait()
-}
-
-func (l *steadyLoad) openLoop(ctx context.Context, rate float64) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	var wait sync.WaitGroup
-	started := time.Now()
-	for n := 0; n < len(l.times) && l.failure() == nil; n++ {
-		due := started.Add(time.Duration(float64(n) / rate * 1e9))
-		for early := time.Until(due); early > 0; early = time.Until(due) {
-			pause(early)
-		}
-		if int64(n)-l.done.Load() > inFlightMax {
-			l.fail(fmt.Errorf("%d requests in flight: the server cannot sustain %.0f requests/s", inFlightMax, rate))
-		}
-		wait.Go(func() {
-			l.late[n] = time.Since(due)
-			l.request(ctx, n)
-			l.times[n] = time.Since(due)
 		})
 	}
 	wait.Wait()
@@ -275,29 +220,4 @@ func (e *eventCount) await(puts int64) error {
 		default:
 		}
 	}
-}
-
-// printSlow reports requests slower than `slow`. Requests scheduled within 100 ms of each other share a line.
-func printSlow(times []time.Duration, rate float64, slow time.Duration) {
-	if slow == 0 {
-		return
-	}
-	first, last, count, longest := -1, -1, 0, time.Duration(0)
-	at := func(n int) float64 { return float64(n) / rate }
-	line := func() {
-		if first >= 0 {
-			fmt.Fprintf(os.Stderr, "%9.3f s to %9.3f s: %5d requests, up to %v\n", at(first), at(last), count, longest)
-		}
-	}
-	for n, elapsed := range times {
-		if elapsed <= slow {
-			continue
-		}
-		if first < 0 || at(n)-at(last) > 0.1 {
-			line()
-			first, count, longest = n, 0, 0
-		}
-		last, count, longest = n, count+1, max(longest, elapsed)
-	}
-	line()
 }
