@@ -3,10 +3,15 @@ import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../src/lib/testing/eventually.ts";
+import {
+  type ApiServer,
+  ControlPlanes,
+  kubeBinaries,
+  type Member,
+} from "../test/compat/kubernetes/control-planes.ts";
 import { startControllers } from "../test/compat/kubernetes/controllers.ts";
 import type { KubeClient } from "../test/compat/kubernetes/kube-client.ts";
 import { metric } from "../test/compat/kubernetes/metrics.ts";
-import { type ApiServer, kubeBinaries, type Member, World } from "../test/compat/kubernetes/world.ts";
 import type { Daemon } from "../test/framework/daemon.ts";
 import { mustExec } from "../test/framework/exec.ts";
 import { type Column, compare, describeSettings } from "./comparison.ts";
@@ -50,7 +55,7 @@ export async function kubernetes(context: Context): Promise<void> {
       console.error(`kubernetes, round ${round + 1}: ${subject.name}`);
       const dir = join(context.dir, `kubernetes-${subject.name}`);
       const plane = new MeasuredControlPlane(
-        await World.create(dir, subject.binary, binaries),
+        await ControlPlanes.create(dir, subject.binary, binaries),
         extraFlagsOf(context, subject),
       );
       runs.get(subject)!.push(await measurePhases(plane, sizeOf(context)).finally(() => plane.kill()));
@@ -125,13 +130,13 @@ async function simulateKubelets(client: KubeClient, { nodes, steadySeconds }: Si
 
 /** The members, one API server and one controller manager. */
 class MeasuredControlPlane {
-  readonly #world: World;
+  readonly #world: ControlPlanes;
   readonly #flags: readonly string[];
   #members: readonly Member[] = [];
   #api: ApiServer | undefined;
   #controllers: Daemon | undefined;
 
-  constructor(world: World, memberFlags: readonly string[]) {
+  constructor(world: ControlPlanes, memberFlags: readonly string[]) {
     this.#world = world;
     this.#flags = memberFlags;
   }

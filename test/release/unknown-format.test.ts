@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { eventually } from "../../src/lib/testing/eventually.ts";
-import { keysOf, Site, utl } from "../integration/recovery/site.ts";
+import { keysOf, MemberWithBackup, utl } from "../integration/recovery/member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -18,7 +18,7 @@ function filesIn(dir: string): Record<string, string> {
   return Object.fromEntries(paths.map((path) => [path, readFileSync(path, "base64")]));
 }
 
-const uses: Record<string, (site: Site) => Promise<unknown>> = {
+const uses: Record<string, (site: MemberWithBackup) => Promise<unknown>> = {
   "a member that would recover from its backup": (site) => site.start({ recovery: "automatic" }),
   "a forced start": (site) => site.start({ forceNewCluster: true }),
   "utl check": ({ dataDir }) => utl("check", "--data-dir", dataDir),
@@ -27,7 +27,7 @@ const uses: Record<string, (site: Site) => Promise<unknown>> = {
 };
 
 /** Writes SQLite's `user_version`, and returns the previous one. */
-function setFormat({ dataDir }: Site, format: number): number {
+function setFormat({ dataDir }: MemberWithBackup, format: number): number {
   const file = join(dataDir, "member", "store", "store.db");
   const bytes = readFileSync(file);
   const previous = bytes.readUInt32BE(60);
@@ -37,10 +37,10 @@ function setFormat({ dataDir }: Site, format: number): number {
 }
 
 /** Opening a database creates SQLite's temporary files. */
-const dataIn = ({ dir }: Site) =>
+const dataIn = ({ dir }: MemberWithBackup) =>
   Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$/.test(path));
 
-async function assertAllRejected(site: Site, expected: RegExp): Promise<void> {
+async function assertAllRejected(site: MemberWithBackup, expected: RegExp): Promise<void> {
   const before = dataIn(site);
   for (const [name, use] of Object.entries(uses)) {
     await assert.rejects(use(site), expected, name);
@@ -50,7 +50,7 @@ async function assertAllRejected(site: Site, expected: RegExp): Promise<void> {
 
 describe("a data directory", () => {
   it("is rejected if its database has a lower or a higher format", limits, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["kept"]);
     const current = setFormat(site, 0);
 
@@ -65,7 +65,7 @@ describe("a data directory", () => {
   });
 
   it("is rejected until a WAL in member/log is moved, with or without a database", limits, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["kept"]);
     const inMember = (name: string) => join(site.dataDir, "member", name);
     const remedy = /log contains a WAL, which this version expects in .*wal: move/;
@@ -86,8 +86,8 @@ describe("a data directory", () => {
 describe("a backup in an unknown format", () => {
   const rejection = /has format 3, .*use the version of etclite that wrote it/;
 
-  async function siteWithBackup(): Promise<Site> {
-    const site = new Site(root);
+  async function siteWithBackup(): Promise<MemberWithBackup> {
+    const site = new MemberWithBackup(root);
     await site.write(["old"]);
     for (const path of Object.keys(filesIn(site.backupTo))) {
       if (!path.endsWith("timeline.json")) continue;

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../src/lib/prng.ts";
 import { bytesOf } from "./clients/workload.ts";
-import { logOf, started } from "./scenarios/pair.ts";
+import { logOf, started } from "./scenarios/sim-witnessed-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 
 export const lies = ["grants twice", "rolls back", "forgets", "exists in two copies"] as const;

@@ -8,19 +8,23 @@ import { ConfChangeTransition, type ConfChangeType } from "../../codec/conf-chan
 import { Violation } from "./checker.ts";
 import { toBytes } from "./machine.ts";
 import type { TestMember } from "./member.ts";
-import { type SimulationOptions, type SimulationReport, World } from "./world.ts";
+import {
+  SimulatedRaftCluster,
+  type SimulationOptions,
+  type SimulationReport,
+} from "./simulated-raft-cluster.ts";
 
-export type { SimulationOptions, SimulationReport } from "./world.ts";
+export type { SimulationOptions, SimulationReport } from "./simulated-raft-cluster.ts";
 
 export class Simulation {
   readonly #options: SimulationOptions;
-  readonly #world: World;
+  readonly #world: SimulatedRaftCluster;
   #proposals = 0;
   #readCount = 0;
 
   constructor(options: SimulationOptions) {
     this.#options = options;
-    this.#world = new World(options);
+    this.#world = new SimulatedRaftCluster(options);
   }
 
   /** Runs the simulation. Throws on the first violation, with the seed in the message. */

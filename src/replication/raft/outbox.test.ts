@@ -23,7 +23,7 @@ const leaderWriteMs = 2 * networkMs + diskMs;
 const followerWriteMs = 4 * networkMs + diskMs;
 const ignore = () => {};
 
-class World {
+class OutboxCluster {
   nowMs = 0;
   readonly members: Member[];
   /** Socket writes and WAL writes of all members. */
@@ -104,14 +104,14 @@ class Member {
   readonly loop: RaftLoop;
   readonly watchCounts = { streams: 0 };
   diskMs = diskMs;
-  readonly #world: World;
+  readonly #world: OutboxCluster;
   readonly #proposals: Proposals;
   readonly #writes = new Map<Uint8Array, () => void>();
   #read: { index: number; done: () => void } | undefined;
   #unsynced: (() => void)[] = [];
   #isSyncing = false;
 
-  constructor(world: World, id: MemberId, confState: ConfState) {
+  constructor(world: OutboxCluster, id: MemberId, confState: ConfState) {
     const config = { id, electionTicks: 10, heartbeatTicks: 1, randomBelow: () => 0 };
     this.#world = world;
     this.#proposals = new Proposals(id, 0n);
@@ -187,12 +187,12 @@ class Member {
 }
 
 const atMost = (actual: number, limit: number) => assert.ok(actual <= limit, `${actual} exceeds ${limit}`);
-const isApplied = ({ members }: World) =>
+const isApplied = ({ members }: OutboxCluster) =>
   members.every(({ node }) => node.appliedIndex === members[0]!.node.lastIndex);
 
 describe("the outbox", () => {
   it("sends every second heartbeat to an idle follower, and every one while it does not respond", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     const heartbeats = { 2: 0, 3: 0 };
     world.isLost = ({ type, from, to }) => {
       if (type === MessageType.heartbeat) heartbeats[Number(to) as 2 | 3]++;
@@ -203,7 +203,7 @@ describe("the outbox", () => {
   });
 
   it("delays nothing under light load, and does not acknowledge a new commit index", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     world.cost = { sends: 0, syncs: 0 };
     world.members[0]!.write(ignore);
     world.wait(leaderWriteMs + 1.5 * networkMs);
@@ -214,7 +214,7 @@ describe("the outbox", () => {
 
   it("sends sustained writes to every follower at once, with the commit index of the previous write", () => {
     for (const size of [3, 5]) {
-      const world = new World(size);
+      const world = new OutboxCluster(size);
       const { worstMs, sends, syncs } = world.serial((_, done) => world.members[0]!.write(done));
       atMost(worstMs, leaderWriteMs);
       atMost(sends, 2.05 * (size - 1));
@@ -227,7 +227,7 @@ describe("the outbox", () => {
   });
 
   it("does not delay a write through a follower", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     const { worstMs, sends } = world.serial((i, done) => world.members[i % 3]!.write(done));
     atMost(worstMs, followerWriteMs);
     atMost(sends, 5.4);
@@ -238,7 +238,7 @@ describe("the outbox", () => {
       [2, diskMs],
       [4, leaderWriteMs],
     ] as const) {
-      const world = new World(size, 1);
+      const world = new OutboxCluster(size, 1);
       atMost(world.serial((_, done) => world.members[0]!.write(done)).worstMs, latencyMs);
       world.members.at(-1)!.watchCounts.streams = 1;
       atMost(world.serial((_, done) => world.members[0]!.write(done)).worstMs, latencyMs);
@@ -246,7 +246,7 @@ describe("the outbox", () => {
   });
 
   it("does not delay a follower that has watchers", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     const [leader, , watched] = world.members as [Member, Member, Member];
     watched.watchCounts.streams = 1;
     world.serial((_, done) => leader.write(done));
@@ -260,7 +260,7 @@ describe("the outbox", () => {
   });
 
   it("sends the commit index to a follower whose read needs it", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     world.serial((_, done) => world.members[0]!.write(done));
     for (const follower of [1, 2, 2, 1]) {
       world.time((done) => world.members[0]!.write(done));
@@ -272,7 +272,7 @@ describe("the outbox", () => {
   });
 
   it("confirms sustained reads with two messages each", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     const { worstMs, sends } = world.serial((i, done) => world.members[i % 3]!.read(done));
     atMost(worstMs, 2 * networkMs);
     atMost(sends, 2.1);
@@ -281,7 +281,7 @@ describe("the outbox", () => {
   for (const kind of ["read", "write"] as const) {
     it(`delays ${kind === "read" ? "only one" : "no"} ${kind} when a follower fails`, () => {
       for (const failed of [2n, 3n]) {
-        const world = new World();
+        const world = new OutboxCluster();
         const run = () => world.time((done) => world.members[0]![kind](done));
         world.serial((_, done) => world.members[0]![kind](done));
         world.isLost = ({ to }) => to === failed;
@@ -293,7 +293,7 @@ describe("the outbox", () => {
 
   it("does not wait for the follower with the slower disk", () => {
     for (const slow of [1, 2]) {
-      const world = new World();
+      const world = new OutboxCluster();
       world.serial((_, done) => world.members[0]!.write(done));
       world.members[slow]!.diskMs = holdMs / 2;
       atMost(world.serial((_, done) => world.members[0]!.write(done)).worstMs, leaderWriteMs);
@@ -301,7 +301,7 @@ describe("the outbox", () => {
   });
 
   it("repeats a lost acknowledgment", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     world.isLost = ({ type }) => type === MessageType.appResp;
     const latencyMs = world.time((done) => {
       world.members[0]!.write(done);
@@ -312,7 +312,7 @@ describe("the outbox", () => {
   });
 
   it("batches concurrent writes from all members", () => {
-    const world = new World();
+    const world = new OutboxCluster();
     const count = 3000;
     let completed = 0;
     let worstMs = 0;

@@ -40,7 +40,7 @@ interface LeaseModel {
   latestMs: number;
 }
 
-class World {
+class ModeledLessor {
   readonly random: Prng;
   nowMs = 0;
   lessor = new Lessor({ minTtlSeconds: 2 });
@@ -188,7 +188,7 @@ class World {
 describe("leases across leader changes", () => {
   it("never expire early, and expire within the documented bound", () => {
     for (let seed = 1; seed <= 150; seed++) {
-      const world = new World(seed);
+      const world = new ModeledLessor(seed);
       try {
         for (let step = 0; step < 400; step++) randomStep(world);
       } catch (cause) {
@@ -197,7 +197,7 @@ describe("leases across leader changes", () => {
     }
   });
 
-  function randomStep(world: World): void {
+  function randomStep(world: ModeledLessor): void {
     if (world.random.chance(0.3)) world.act();
     if (world.random.chance(0.02)) world.changeLeader();
     world.nowMs += tickMs;
@@ -208,7 +208,7 @@ describe("leases across leader changes", () => {
     if (world.random.chance(0.01)) idle(world, 200);
   }
 
-  function idle(world: World, ticks: number): void {
+  function idle(world: ModeledLessor, ticks: number): void {
     for (let i = 0; i < ticks; i++) {
       world.nowMs += tickMs;
       world.tick();

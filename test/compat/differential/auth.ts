@@ -2,7 +2,7 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Random } from "../../framework/random.ts";
-import type { Outcome, Pair, Two } from "./pair.ts";
+import type { ComparedServers, Outcome, Two } from "./compared-servers.ts";
 import { bytes, type Call, call, numbered, type RandomRequests } from "./requests.ts";
 
 const userNames = ["root", "u1", "u2", "u3", ""];
@@ -38,7 +38,7 @@ export class RandomAuth {
     return this.#tokens.at(-1)!;
   }
 
-  async authenticate(pair: Pair, name: string, password: string): Promise<Two<Outcome>> {
+  async authenticate(pair: ComparedServers, name: string, password: string): Promise<Two<Outcome>> {
     const request = create(rpc.AuthenticateRequestSchema, { name, password });
     const responses = await pair.send("/etcdserverpb.Auth/Authenticate", [
       toBinary(rpc.AuthenticateRequestSchema, request),

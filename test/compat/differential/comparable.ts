@@ -3,7 +3,7 @@ import { type DescMessage, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import * as election from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import * as lock from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
-import type { Outcome } from "./pair.ts";
+import type { Outcome } from "./compared-servers.ts";
 import { textOf } from "./requests.ts";
 
 const byBytes = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b);

@@ -5,7 +5,7 @@
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { KeyValue } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
-import type { Outcome } from "./pair.ts";
+import type { Outcome } from "./compared-servers.ts";
 import type { Call } from "./requests.ts";
 
 /** Returns `outcome` without the leases that etcd 3.7.5 omits. A response that has none of them keeps its bytes. */

@@ -4,7 +4,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Random } from "../../framework/random.ts";
-import type { Pair } from "./pair.ts";
+import type { ComparedServers } from "./compared-servers.ts";
 import { bytes, type Call, call } from "./requests.ts";
 import { caughtUpMs, WatchStreams } from "./watches.ts";
 
@@ -13,10 +13,10 @@ const valueBytesMax = 700_000;
 
 export class LargeValues {
   readonly #random: Random;
-  readonly #pair: Pair;
+  readonly #pair: ComparedServers;
   readonly #send: (sent: Call) => Promise<unknown>;
 
-  constructor(random: Random, pair: Pair, send: (sent: Call) => Promise<unknown>) {
+  constructor(random: Random, pair: ComparedServers, send: (sent: Call) => Promise<unknown>) {
     this.#random = random;
     this.#pair = pair;
     this.#send = send;

@@ -16,9 +16,9 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
 import { RandomAuth } from "./auth.ts";
 import { comparable, difference } from "./comparable.ts";
+import { ComparedServers, type Outcome, type Two } from "./compared-servers.ts";
 import { withoutKeysOnlyLeases } from "./keys-only.ts";
 import { LargeValues } from "./large.ts";
-import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
 import { runThresholds } from "./thresholds/threshold-run.ts";
 import { RandomWatches } from "./watches.ts";
@@ -92,7 +92,7 @@ function learn(requests: RandomRequests, sent: Call, response: Outcome): void {
  */
 const compactionMsMax = 5000;
 
-async function compare(pair: Pair, sent: Call, tokens?: Two<string>): Promise<Outcome> {
+async function compare(pair: ComparedServers, sent: Call, tokens?: Two<string>): Promise<Outcome> {
   const deadlineMs = performance.now() + (sent.path.endsWith("/HashKV") ? compactionMsMax : 0);
   for (;;) {
     const [etcd, complete] = await pair.send(sent.path, sent.messages, tokens);
@@ -112,7 +112,7 @@ function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
 
 async function oneSeed(seed: number, count: number): Promise<void> {
   const random = new Random(seed);
-  const pair = await Pair.start({ ...binaries, dir: join(dir, String(seed)) });
+  const pair = await ComparedServers.start({ ...binaries, dir: join(dir, String(seed)) });
   const requests = new RandomRequests(random);
   const watches = new RandomWatches(random, requests, pair);
   let at = 0;
@@ -155,7 +155,11 @@ async function oneSeed(seed: number, count: number): Promise<void> {
 /** Compares keys-only ranges with those of etcd 3.6, including their leases, while random calls change the keys and leases. */
 async function keysOnlySeed(seed: number, count: number): Promise<void> {
   const etcd36 = await tool("etcd-3.6");
-  const pair = await Pair.start({ etcd: etcd36, etclite: binary, dir: join(dir, `${seed}-keys-only`) });
+  const pair = await ComparedServers.start({
+    etcd: etcd36,
+    etclite: binary,
+    dir: join(dir, `${seed}-keys-only`),
+  });
   const requests = new RandomRequests(new Random(seed));
   const compareExactly = async (sent: Call) => same(sent, ...(await pair.send(sent.path, sent.messages)));
   try {
@@ -180,7 +184,7 @@ async function keysOnlySeed(seed: number, count: number): Promise<void> {
 
 /** Sends a quarter as many calls with authentication enabled, then disables it. */
 async function withAuth(
-  pair: Pair,
+  pair: ComparedServers,
   random: Random,
   requests: RandomRequests,
   onResponse: (sent: Call, response: Outcome) => void,

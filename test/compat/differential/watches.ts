@@ -7,7 +7,7 @@ import {
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { GrpcCall } from "../../framework/grpc-client.ts";
 import type { Random } from "../../framework/random.ts";
-import type { Pair, Two } from "./pair.ts";
+import type { ComparedServers, Two } from "./compared-servers.ts";
 import { numbered, type RandomRequests, textOf } from "./requests.ts";
 
 type WatchInit = MessageInitShape<typeof WatchRequestSchema>;
@@ -29,7 +29,7 @@ export class WatchStreams {
   /** The requests sent on these streams, for error messages. */
   readonly sentRequests: string[] = [];
 
-  constructor(pair: Pair) {
+  constructor(pair: ComparedServers) {
     const open = (side: 0 | 1): GrpcCall => {
       const call = pair.clients[side].call("/etcdserverpb.Watch/Watch", (bytes) => {
         const response = fromBinary(WatchResponseSchema, bytes);
@@ -116,10 +116,10 @@ function byWatch(list: readonly WatchResponse[], ignoreBatching: boolean): strin
 export class RandomWatches {
   readonly #random: Random;
   readonly #requests: RandomRequests;
-  readonly #pair: Pair;
+  readonly #pair: ComparedServers;
   #streams: WatchStreams[] = [];
 
-  constructor(random: Random, requests: RandomRequests, pair: Pair) {
+  constructor(random: Random, requests: RandomRequests, pair: ComparedServers) {
     this.#random = random;
     this.#requests = requests;
     this.#pair = pair;

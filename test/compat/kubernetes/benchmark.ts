@@ -3,10 +3,10 @@
  * result of each.
  */
 import { printTable } from "../../framework/table.ts";
+import { type ControlPlanes, stopStore } from "./control-planes.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
 import { configMap } from "./objects.ts";
-import { stopStore, type World } from "./world.ts";
 
 const objects = 2_000;
 const concurrency = 20;
@@ -15,7 +15,7 @@ const concurrency = 20;
 type Measurements = Map<string, number>;
 
 export async function runBenchmark(
-  worlds: Readonly<Record<"etcd" | "etclite", World>>,
+  worlds: Readonly<Record<"etcd" | "etclite", ControlPlanes>>,
   rounds: number,
 ): Promise<void> {
   const best = { etcd: new Map<string, number>(), etclite: new Map<string, number>() };
@@ -34,7 +34,7 @@ export async function runBenchmark(
   printTable(["what", "etcd", "etclite", "etclite / etcd"], rows);
 }
 
-async function measure(world: World): Promise<Measurements> {
+async function measure(world: ControlPlanes): Promise<Measurements> {
   const figures: Measurements = new Map();
   const members = await world.startStore();
   const started = performance.now();

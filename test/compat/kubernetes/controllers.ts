@@ -9,12 +9,12 @@ import { Daemon } from "../../framework/daemon.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { Report } from "../../framework/report.ts";
 import { writeKubeconfig } from "./certificates.ts";
+import { type ApiServer, type ControlPlanes, stopStore } from "./control-planes.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
-import { type ApiServer, stopStore, type World } from "./world.ts";
 
 const slow = { timeoutMs: 90_000, intervalMs: 200 };
 
-export async function controllerChecks(world: World, report: Report): Promise<void> {
+export async function controllerChecks(world: ControlPlanes, report: Report): Promise<void> {
   const members = await world.startStore();
   const api = await world.startApi(members);
   const context: Context = { world, members, api, report };
@@ -54,7 +54,7 @@ export async function controllerChecks(world: World, report: Report): Promise<vo
 }
 
 export async function startControllers(
-  world: World,
+  world: ControlPlanes,
   api: ApiServer,
   extraFlags: readonly string[] = [],
 ): Promise<Daemon> {
@@ -72,7 +72,7 @@ export async function startControllers(
   return new Daemon(world.binaries.controllers, flags, join(world.createDir("controllers"), "log"));
 }
 
-export async function startScheduler(world: World, api: ApiServer): Promise<Daemon> {
+export async function startScheduler(world: ControlPlanes, api: ApiServer): Promise<Daemon> {
   const config = writeKubeconfig(world.files, "scheduler", api.url);
   const flags = [`--kubeconfig=${config}`, `--secure-port=${await freePort()}`, "--bind-address=127.0.0.1"];
   return new Daemon(world.binaries.scheduler, flags, join(world.createDir("scheduler"), "log"));

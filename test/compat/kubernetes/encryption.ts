@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type { Report } from "../../framework/report.ts";
+import { type ControlPlanes, stopStore } from "./control-planes.ts";
 import { namespace } from "./objects.ts";
-import { stopStore, type World } from "./world.ts";
 
-export async function encryptionChecks(world: World, report: Report): Promise<void> {
+export async function encryptionChecks(world: ControlPlanes, report: Report): Promise<void> {
   const members = await world.startStore();
   const plain = await world.startApi(members);
   const secrets = await namespace({ world, members, api: plain, report }, "encryption").then((path) =>

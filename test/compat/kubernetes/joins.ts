@@ -12,11 +12,11 @@ import { exec, mustExec } from "../../framework/exec.ts";
 import type { Report } from "../../framework/report.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
+import type { ApiServer, ControlPlanes } from "./control-planes.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { configMap } from "./objects.ts";
 import { assertNothingLost, Writer } from "./outages.ts";
 import { StaticPod } from "./static-pod.ts";
-import type { ApiServer, World } from "./world.ts";
 
 /**
  * kubeadm's members listen on ports 2379 to 2381 of their node's address, so each member needs its own
@@ -33,12 +33,12 @@ interface Node {
 }
 
 interface Context {
-  readonly world: World;
+  readonly world: ControlPlanes;
   readonly nodes: readonly [Node, Node, Node];
   readonly api: ApiServer;
 }
 
-export async function joinChecks(world: World, report: Report): Promise<void> {
+export async function joinChecks(world: ControlPlanes, report: Report): Promise<void> {
   const bindFailure = await bindError(addresses);
   if (bindFailure !== undefined) return report.skipped("kubeadm's members", bindFailure);
   const dir = world.createDir("nodes");
@@ -103,7 +103,7 @@ async function kubeadm(
   assert.equal(status, 0, `${verb}: ${stdout}\n${stderr}`);
 }
 
-async function startPod(world: World, node: Node): Promise<void> {
+async function startPod(world: ControlPlanes, node: Node): Promise<void> {
   const manifest = join(node.dir, "manifests", "etcd.yaml");
   node.pod = await StaticPod.start({ manifest, binary: world.store, node: node.name, dir: node.dir });
 }

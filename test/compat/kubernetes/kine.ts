@@ -12,10 +12,10 @@ import { ownerPassword, PostgresServer, postgresBinDir } from "../../framework/p
 import type { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
+import { type ControlPlanes, type Member, stopStore } from "./control-planes.ts";
 import { assertSameHistory, type History, readHistory } from "./kine-history.ts";
 import type { KubeClient, KubeObject } from "./kube-client.ts";
 import { assertRejected, configMap } from "./objects.ts";
-import { type Member, stopStore, type World } from "./world.ts";
 
 interface Database {
   /** For kine's `--endpoint` and for `--from`. */
@@ -49,7 +49,7 @@ const retainedRevisions = 100;
 const compactOften = "--etcd-compaction-interval=2s";
 const slow = { timeoutMs: 90_000, intervalMs: 200 };
 
-export async function kineChecks(world: World, newReport: (prefix: string) => Report): Promise<void> {
+export async function kineChecks(world: ControlPlanes, newReport: (prefix: string) => Report): Promise<void> {
   if ((await exec(world.store, ["utl", "version"])).status !== 0) {
     return newReport("kine").skipped("migration", "the server binary is not etclite");
   }
@@ -76,7 +76,7 @@ export async function kineChecks(world: World, newReport: (prefix: string) => Re
   await postgres.stop();
 }
 
-async function migrate(world: World, report: Report, database: Database): Promise<void> {
+async function migrate(world: ControlPlanes, report: Report, database: Database): Promise<void> {
   const before = await fillKine(world, database);
   const { revision, states, events } = before.history;
   console.log(
@@ -109,7 +109,7 @@ async function migrate(world: World, report: Report, database: Database): Promis
   await stopStore(members);
 }
 
-function connectTo(world: World, endpoint: string): Promise<EtcdClient> {
+function connectTo(world: ControlPlanes, endpoint: string): Promise<EtcdClient> {
   const read = (name: string) => readFileSync(world.files.path(name));
   const tls = { ca: read("etcd-ca.crt"), cert: read("etcd-client.crt"), key: read("etcd-client.key") };
   return connect({ endpoints: [endpoint], tls });
@@ -129,7 +129,7 @@ async function listAll(client: KubeClient): Promise<Record<string, KubeObject[]>
 }
 
 /** Runs an API server on kine, records the responses of both, and kills kine. */
-async function fillKine(world: World, database: Database): Promise<Before> {
+async function fillKine(world: ControlPlanes, database: Database): Promise<Before> {
   const { path } = world.files;
   const address = `127.0.0.1:${await freePort()}`;
   const flags = [
@@ -190,7 +190,7 @@ async function createObjects(client: KubeClient): Promise<void> {
   await client.create(`${base}/events`, { metadata: { name: "e" }, involvedObject, type: "Normal" });
 }
 
-async function compareOnEtcd(world: World, snapshot: string, history: History): Promise<void> {
+async function compareOnEtcd(world: ControlPlanes, snapshot: string, history: History): Promise<void> {
   const dir = world.createDir("etcd");
   const etcdutl = await tool("etcdutl");
   await mustExec(etcdutl, ["snapshot", "status", snapshot]);
@@ -201,7 +201,11 @@ async function compareOnEtcd(world: World, snapshot: string, history: History): 
 }
 
 /** The watch cache starts at the current revision, so only an API server without it serves older ones. */
-async function readOldVersions(world: World, members: readonly Member[], before: Before): Promise<void> {
+async function readOldVersions(
+  world: ControlPlanes,
+  members: readonly Member[],
+  before: Before,
+): Promise<void> {
   const api = await world.startApi(members, ["--watch-cache=false", "--etcd-compaction-interval=0"]);
   try {
     const { client } = api;
@@ -222,7 +226,7 @@ async function readOldVersions(world: World, members: readonly Member[], before:
 }
 
 async function continueWriting(
-  world: World,
+  world: ControlPlanes,
   members: readonly Member[],
   store: EtcdClient,
   before: Before,
@@ -251,7 +255,7 @@ async function continueWriting(
   }
 }
 
-async function postgresErrors(world: World, postgres: PostgresServer, url: string): Promise<void> {
+async function postgresErrors(world: ControlPlanes, postgres: PostgresServer, url: string): Promise<void> {
   const to = join(world.createDir("snapshot"), "kine.db");
   const importFrom = async (from: string, ...flags: string[]) =>
     (await exec(world.store, ["utl", "import-kine", "--from", from, "--to", to, ...flags])).stderr;

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Report } from "../../framework/report.ts";
+import type { ApiServer, ControlPlanes, Member } from "./control-planes.ts";
 import { KubeError, type KubeObject } from "./kube-client.ts";
-import type { ApiServer, Member, World } from "./world.ts";
 
 export interface Context {
-  readonly world: World;
+  readonly world: ControlPlanes;
   readonly members: readonly Member[];
   readonly api: ApiServer;
   readonly report: Report;

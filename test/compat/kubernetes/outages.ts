@@ -7,9 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { type Report, withTimeout } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
+import { type ControlPlanes, type Member, stopStore } from "./control-planes.ts";
 import type { KubeClient, Watch } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
-import { type Member, stopStore, type World } from "./world.ts";
 
 export async function restartChecks(context: Context): Promise<void> {
   await context.report.check(
@@ -88,7 +88,7 @@ export class Writer {
   }
 }
 
-export async function clusterChecks(world: World, report: Report): Promise<void> {
+export async function clusterChecks(world: ControlPlanes, report: Report): Promise<void> {
   const members = await world.startStore(3);
   const api = await world.startApi(members);
   const context = { world, members, api, report };
@@ -111,7 +111,7 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
 }
 
 /** Kills each member of a pair with a witness in turn, under an API server whose client holds a Lease. */
-export async function pairChecks(world: World, report: Report): Promise<void> {
+export async function pairChecks(world: ControlPlanes, report: Report): Promise<void> {
   const members = await world.startStore(2);
   const api = await world.startApi(members);
   const { client } = api;
@@ -259,7 +259,7 @@ export async function assertNothingLost(
   assert.deepEqual(missing, [], "acknowledged writes are missing from the watch");
 }
 
-async function leaderOf(world: World, members: readonly Member[]): Promise<Member> {
+async function leaderOf(world: ControlPlanes, members: readonly Member[]): Promise<Member> {
   let leader: Member | undefined;
   const hasLeader = async (): Promise<boolean> => {
     for (const member of members) {

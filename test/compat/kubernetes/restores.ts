@@ -10,13 +10,17 @@ import { restrictedBucket } from "../../e2e/backup/restricted-targets.ts";
 import type { PostgresServer } from "../../framework/postgres.ts";
 import type { Report } from "../../framework/report.ts";
 import { runRestoreStep } from "../../framework/restore-procedure.ts";
+import { type ControlPlanes, stopStore } from "./control-planes.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
-import { stopStore, type World } from "./world.ts";
 
 const bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 
-export async function restoreChecks(world: World, server: PostgresServer, report: Report): Promise<void> {
+export async function restoreChecks(
+  world: ControlPlanes,
+  server: PostgresServer,
+  report: Report,
+): Promise<void> {
   const members = await world.startStore(2);
   const api = await world.startApi(members);
   const site = {
@@ -54,7 +58,7 @@ export async function restoreChecks(world: World, server: PostgresServer, report
 }
 
 /** The member loses its data directory, and the writes that it made while its S3 server rejected uploads. */
-export async function automaticRestoreCheck(world: World, report: Report): Promise<void> {
+export async function automaticRestoreCheck(world: ControlPlanes, report: Report): Promise<void> {
   const bucket = await restrictedBucket(world.createDir("s3"));
   const target = bucket.target("kubernetes");
   const flags = ["--initial-cluster-state=auto", `--backup-to=${target.name}`, "--backup-delay=1s"];

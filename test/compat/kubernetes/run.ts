@@ -14,6 +14,7 @@ import { select } from "../../framework/select.ts";
 import { kubernetesVersion, tool } from "../../framework/tools.ts";
 import { WitnessServer } from "../../robustness/witness/test-witness.ts";
 import { runBenchmark } from "./benchmark.ts";
+import { ControlPlanes, kubeBinaries, stopStore } from "./control-planes.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";
 import { joinChecks } from "./joins.ts";
@@ -25,7 +26,6 @@ import { automaticRestoreCheck, restoreChecks } from "./restores.ts";
 import { buildStorageTests, sharedLogWrapper, storageTests } from "./storage-tests.ts";
 import { shortIntervalFlags, storeChecks } from "./store.ts";
 import { watchChecks } from "./watches.ts";
-import { kubeBinaries, stopStore, World } from "./world.ts";
 
 const groups = [
   "api",
@@ -85,13 +85,13 @@ const versions = `${kubernetesVersion()}, storage tests ${kubernetesVersion("kub
 const replication = sharedLog ? "a shared log" : options.witness ? "a witness" : "Raft";
 console.log(`Kubernetes ${versions}, on ${binary} with ${replication}`);
 if (options.figures) {
-  const etcd = await World.create(join(dir, "etcd"), await tool("etcd"), binaries);
-  const etclite = await World.create(join(dir, "etclite"), binary, binaries, sharedLog);
+  const etcd = await ControlPlanes.create(join(dir, "etcd"), await tool("etcd"), binaries);
+  const etclite = await ControlPlanes.create(join(dir, "etclite"), binary, binaries, sharedLog);
   await runBenchmark({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
 
-const world = await World.create(dir, binary, binaries, sharedLog);
+const world = await ControlPlanes.create(dir, binary, binaries, sharedLog);
 const startHub = () => WitnessServer.start("etcd", world.createDir("witness"));
 if (options.witness) world.hub = await startHub();
 if (only.includes("api")) {

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Daemon } from "../../framework/daemon.ts";
+import type { ApiServer } from "./control-planes.ts";
 import type { KubeObject } from "./kube-client.ts";
-import type { ApiServer } from "./world.ts";
 
 const pods = "/api/v1/namespaces/kube-system/pods";
 

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
+import type { ControlPlanes, Member } from "./control-planes.ts";
 import type { KubeObject } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
 import { assertRejected, type Context, configMap, namespace } from "./objects.ts";
-import type { Member, World } from "./world.ts";
 
 /** Flags that shorten the API server's periodic tasks enough for the checks to observe them. */
 export const shortIntervalFlags: readonly string[] = [
@@ -114,7 +114,7 @@ async function leaseObject(context: Context): Promise<void> {
   assert.equal((await client.get(`${leases}/beat`))["spec"].leaseTransitions, 100);
 }
 
-async function leaseCount(world: World, member: Member): Promise<number> {
+async function leaseCount(world: ControlPlanes, member: Member): Promise<number> {
   const { stdout } = await world.ctl(member, "lease", "list", "-w=json");
   return (JSON.parse(stdout).leases ?? []).length;
 }

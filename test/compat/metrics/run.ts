@@ -12,7 +12,7 @@ import { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { tool } from "../../framework/tools.ts";
-import { sameIdentityFlags } from "../differential/pair.ts";
+import { sameIdentityFlags } from "../differential/compared-servers.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
 

@@ -7,7 +7,7 @@ import { type CertificateSpec, type Issued, TestCa } from "../../../src/transpor
 import { exec } from "../../framework/exec.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
-import { host, type World } from "./world.ts";
+import { host, type TlsServers } from "./tls-servers.ts";
 
 interface Ports {
   readonly client: string;
@@ -150,7 +150,7 @@ async function groups(): Promise<Group[]> {
 /** The hint in a log line or error about a certificate that BoringSSL rejects. */
 const reissueHint = /lacks \\*"digital signature\\*".*reissue it/;
 
-export async function certificateChecks(world: World): Promise<void> {
+export async function certificateChecks(world: TlsServers): Promise<void> {
   const etcd = await tool("etcd");
   for (const [i, group] of (await groups()).entries()) {
     const trustedCaFile = world.put(`group-${i}.crt`, concatPem(...group.cas));
@@ -179,7 +179,11 @@ export async function certificateChecks(world: World): Promise<void> {
 }
 
 /** A real etcd presents the certificates, because it reloads them for every handshake. */
-async function checkServerCertificates(world: World, { cases }: Group, trustedCaFile: string): Promise<void> {
+async function checkServerCertificates(
+  world: TlsServers,
+  { cases }: Group,
+  trustedCaFile: string,
+): Promise<void> {
   world.putPair("shown", cases[0]!.presented);
   const server = await world.start(
     ({ client }) => [
@@ -219,7 +223,7 @@ function isAccepted(port: number, { cert, key }: Issued): Promise<boolean> {
 }
 
 /** Flags for mutual TLS on both ports of a single member, with a valid server certificate. */
-function mutualFlags(world: World, trustedCaFile: string, { client, peer }: Ports): string[] {
+function mutualFlags(world: TlsServers, trustedCaFile: string, { client, peer }: Ports): string[] {
   const [cert, key] = [world.path("server.crt"), world.path("server.key")];
   return [
     `--cert-file=${cert}`,

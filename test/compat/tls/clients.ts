@@ -9,7 +9,7 @@ import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
-import { host, linesOf, type World } from "./world.ts";
+import { host, linesOf, type TlsServers } from "./tls-servers.ts";
 
 const clientUrls = (url: string): string[] => [
   `--listen-client-urls=${url}`,
@@ -30,7 +30,7 @@ function get(url: string, ca: string): Promise<{ status: number; body: string }>
   });
 }
 
-export function clientChecks(world: World): void {
+export function clientChecks(world: TlsServers): void {
   const own = [`--cert-file=${world.path("server.crt")}`, `--key-file=${world.path("server.key")}`];
   const mutual = [...own, `--trusted-ca-file=${world.path("ca.crt")}`, "--client-cert-auth"];
   const ca = world.ca.cert;
@@ -142,7 +142,7 @@ async function rejection(server: ServerProcess): Promise<Record<string, unknown>
   return find()!;
 }
 
-async function rotation(world: World): Promise<void> {
+async function rotation(world: TlsServers): Promise<void> {
   const names = {
     crt: world.path("moving.crt"),
     key: world.path("moving.key"),
@@ -176,7 +176,7 @@ async function rotation(world: World): Promise<void> {
   await server.stop();
 }
 
-async function autoTls(world: World): Promise<void> {
+async function autoTls(world: TlsServers): Promise<void> {
   const flags = ({ client, peer }: { client: string; peer: string }) => [
     "--auto-tls",
     "--peer-auto-tls",
@@ -203,7 +203,7 @@ async function autoTls(world: World): Promise<void> {
   await again.stop();
 }
 
-async function fromYaml(world: World): Promise<void> {
+async function fromYaml(world: TlsServers): Promise<void> {
   const url = `https://127.0.0.1:${await freePort()}`;
   const peer = `https://127.0.0.1:${await freePort()}`;
   const section = (name: string) => `${name}:
@@ -237,7 +237,7 @@ ${section("peer-transport-security")}  skip-client-san-verification: true
   await server.stop();
 }
 
-async function unixSockets(world: World): Promise<void> {
+async function unixSockets(world: TlsServers): Promise<void> {
   const plain = world.path("plain.sock");
   const secure = world.path("secure.sock");
   const own = [`--cert-file=${world.path("server.crt")}`, `--key-file=${world.path("server.key")}`];

@@ -6,10 +6,10 @@ import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { tool } from "../../framework/tools.ts";
-import { host, linesOf, type World } from "./world.ts";
+import { host, linesOf, type TlsServers } from "./tls-servers.ts";
 
 /** Starts a cluster with one member per letter of `kinds`: "o" for etclite, "e" for etcd. */
-async function startCluster(world: World, dir: string, kinds: string, flags: readonly string[]) {
+async function startCluster(world: TlsServers, dir: string, kinds: string, flags: readonly string[]) {
   const etcd = await tool("etcd");
   const binaryOverrides = new Map(
     [...kinds].flatMap((kind, at) => (kind === "e" ? [[`n${at + 1}`, etcd]] : [])),
@@ -19,7 +19,7 @@ async function startCluster(world: World, dir: string, kinds: string, flags: rea
 }
 
 /** Asserts that a put through any member is readable on all members. */
-async function replicates(world: World, servers: readonly ClusterMember[]): Promise<void> {
+async function replicates(world: TlsServers, servers: readonly ClusterMember[]): Promise<void> {
   for (const [i, server] of servers.entries()) {
     const put = await world.ctl(server.url, "put", `from-${i}`, String(i));
     assert.equal(put.stdout, "OK\n", put.stderr);
@@ -30,7 +30,7 @@ async function replicates(world: World, servers: readonly ClusterMember[]): Prom
   }
 }
 
-export async function memberChecks(world: World): Promise<void> {
+export async function memberChecks(world: TlsServers): Promise<void> {
   world.putPair("member", await world.ca.issue({ commonName: "member", ...host }));
   const intermediate = await TestCa.create("middle", { signer: world.ca });
   world.put("middle.crt", intermediate.cert);

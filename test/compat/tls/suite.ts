@@ -7,9 +7,9 @@ import { binary, dir } from "../../framework/suite-environment.ts";
 import { certificateChecks } from "./certificates.ts";
 import { clientChecks } from "./clients.ts";
 import { memberChecks } from "./members.ts";
-import { World } from "./world.ts";
+import { TlsServers } from "./tls-servers.ts";
 
-const world = await World.create(dir, binary);
+const world = await TlsServers.create(dir, binary);
 
 describe("certificates", () => certificateChecks(world));
 describe("clients", () => clientChecks(world));

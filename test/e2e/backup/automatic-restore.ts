@@ -20,7 +20,7 @@ import type { RestrictedTarget } from "./restricted-targets.ts";
 const bump = 1_000_000_000_000;
 
 /** A cluster with its own backup. */
-class Site {
+class BackedUpCluster {
   readonly cluster: Cluster;
   readonly target: RestrictedTarget;
   readonly binary: string;
@@ -114,7 +114,7 @@ interface Row {
   readonly size?: number;
   readonly settings?: Settings;
   /** Starts with a running cluster whose backup has `key` = "one". */
-  run(site: Site): Promise<void>;
+  run(site: BackedUpCluster): Promise<void>;
 }
 
 /** A missing or corrupt file holds the second of three writes. */
@@ -410,9 +410,9 @@ async function createSite(
   dir: string,
   target: RestrictedTarget,
   size: number,
-): Promise<Site> {
+): Promise<BackedUpCluster> {
   const ports = await Promise.all(Array.from({ length: size }, () => freePort()));
-  return new Site(await Cluster.create({ binary, dir, size }), target, binary, dir, ports);
+  return new BackedUpCluster(await Cluster.create({ binary, dir, size }), target, binary, dir, ports);
 }
 
 /** `createTarget` returns an empty target with a unique `name`. */

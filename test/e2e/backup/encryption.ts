@@ -18,7 +18,7 @@ const markers = ["marker-key", "marker-value", btoa("$2a$04"), "$2a$04$"];
 /** Key files are named after their keys: "ba" has B and then A. "" stands for no key file. */
 type KeyFile = "" | "a" | "b" | "c" | "ab" | "ba";
 
-class Site {
+class EncryptedBackupCluster {
   readonly binary: string;
   readonly dir: string;
   readonly ids: Record<string, string> = {};
@@ -152,7 +152,7 @@ class Site {
   }
 }
 
-const rows: Readonly<Record<string, (site: Site) => Promise<void>>> = {
+const rows: Readonly<Record<string, (site: EncryptedBackupCluster) => Promise<void>>> = {
   async "The key file is missing or invalid"({ binary, dir, target }) {
     writeFileSync(join(dir, "invalid.key"), "not a key\n");
     const errors = {
@@ -273,7 +273,7 @@ export async function checkEncryption(report: Report, binary: string, dir: strin
   await report.check("every row of the table of encryption failures has a check", () => {
     assert.deepEqual(documentedFailures("docs/operations/encryption.md"), Object.keys(rows));
   });
-  const site = new Site(binary, dir);
+  const site = new EncryptedBackupCluster(binary, dir);
   await site.start();
   for (const [situation, check] of Object.entries(rows))
     await report.check(situation, () => check(site), 300_000);

@@ -1,15 +1,15 @@
 /** Tests the cluster page of two members with a witness, while a member and then the witness fail. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { Pair } from "../../robustness/witness/pair.ts";
 import { WitnessServer } from "../../robustness/witness/test-witness.ts";
+import { WitnessedCluster } from "../../robustness/witness/witnessed-cluster.ts";
 import { type ConsoleSuite, openConsole, screenshots } from "./console-page.ts";
 
 export async function checkWitness(suite: ConsoleSuite): Promise<void> {
   const { binary, dir, report } = suite;
   const check = async () => {
     const hub = await WitnessServer.start("etcd", join(dir, "witness"));
-    const pair = await Pair.start(binary, join(dir, "pair"), await hub.newWitness());
+    const pair = await WitnessedCluster.start(binary, join(dir, "pair"), await hub.newWitness());
     const [leader, follower] = await pair.roles();
     const { page, problems, close } = await openConsole(suite, follower.url, { at: "cluster" });
     try {

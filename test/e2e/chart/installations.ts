@@ -7,9 +7,14 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import {
+  ControlPlanes,
+  type KubeBinaries,
+  kubeBinaries,
+  stopStore,
+} from "../../compat/kubernetes/control-planes.ts";
 import { startControllers } from "../../compat/kubernetes/controllers.ts";
 import type { KubeClient, KubeObject } from "../../compat/kubernetes/kube-client.ts";
-import { type KubeBinaries, kubeBinaries, stopStore, World } from "../../compat/kubernetes/world.ts";
 import type { Report } from "../../framework/report.ts";
 import { goModule, tool } from "../../framework/tools.ts";
 import { chartDir, type Helm, type Values } from "./helm.ts";
@@ -52,7 +57,7 @@ const slow = { timeoutMs: 60_000, intervalMs: 200 };
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
   const { helm, binary, dir, report } = suite;
   const { binaries, definitions } = suite.kubernetes;
-  const world = await World.create(join(dir, "kubernetes"), binary, binaries);
+  const world = await ControlPlanes.create(join(dir, "kubernetes"), binary, binaries);
   const members = await world.startStore();
   const api = await world.startApi(members);
   const controllers = await startControllers(world, api);

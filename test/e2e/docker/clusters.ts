@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../framework/exec.ts";
-import type { Scenario, Site } from "./scenario.ts";
+import type { Scenario, ScenarioContainers } from "./scenario.ts";
 
 export const members = ["etcd1", "etcd2", "etcd3"] as const;
 const subnet = "172.30.0";
@@ -33,7 +33,7 @@ export function commandOf(member: string, { peerTls = false }: ClusterOptions = 
 }
 
 /** Starts the members at the addresses that end in 11, 12 and 13, and waits until all accept writes. */
-export async function startCluster(site: Site, cluster: ClusterOptions = {}): Promise<void> {
+export async function startCluster(site: ScenarioContainers, cluster: ClusterOptions = {}): Promise<void> {
   await site.engine.run(`network create --subnet=${subnet}.0/24 members`);
   if (cluster.peerTls) await issueCertificates(site.dir);
 
@@ -52,14 +52,19 @@ async function issueCertificates(dir: string): Promise<void> {
 }
 
 /** `host` is the last byte of the member's address. */
-function createMember(site: Site, member: string, host: number, cluster: ClusterOptions): Promise<void> {
+function createMember(
+  site: ScenarioContainers,
+  member: string,
+  host: number,
+  cluster: ClusterOptions,
+): Promise<void> {
   const network = `--network=members --ip=${subnet}.${host}`;
   const volumes = `-v ${member}:/etcd-data -v ${site.dir}:/tls:ro`;
   return site.start(member, `${network} ${volumes} ${cluster.options ?? ""}`, commandOf(member, cluster));
 }
 
 /** Stops members, and starts them at other addresses. `hosts` has the last byte of each new address. */
-async function move(site: Site, hosts: Readonly<Record<string, number>>): Promise<void> {
+async function move(site: ScenarioContainers, hosts: Readonly<Record<string, number>>): Promise<void> {
   for (const member of Object.keys(hosts)) {
     await site.stop(member);
     await site.engine.run(`network disconnect members ${member}`);
@@ -72,7 +77,7 @@ async function move(site: Site, hosts: Readonly<Record<string, number>>): Promis
   }
 }
 
-async function makeLeader(site: Site, member: string): Promise<void> {
+async function makeLeader(site: ScenarioContainers, member: string): Promise<void> {
   const statusOf = async (name: string) => {
     const fields = await site.ctl(name, "endpoint status --write-out=fields");
     const field = (label: string) => BigInt(new RegExp(`"${label}" : (\\d+)`).exec(fields)![1]!);
@@ -94,7 +99,7 @@ async function makeLeader(site: Site, member: string): Promise<void> {
 }
 
 /** A follower forwards renewals to the leader on a connection of its own, so writes can work while renewals fail. */
-async function assertRenewsThrough(site: Site, follower: string): Promise<void> {
+async function assertRenewsThrough(site: ScenarioContainers, follower: string): Promise<void> {
   const grant = async (ttl: number) => (await site.ctl(follower, `lease grant ${ttl}`)).split(" ")[1]!;
 
   // Just after a move, etcd's follower often needs longer for a renewal than the 3 s that etcdctl waits. etclite gets no such allowance.
@@ -140,7 +145,7 @@ export const clusterScenarios: readonly Scenario[] = [
   },
   ...[false, true].map((peerTls) => ({
     name: `two members exchange their addresses, ${peerTls ? "with" : "without"} peer TLS`,
-    async run(site: Site) {
+    async run(site: ScenarioContainers) {
       await startCluster(site, { peerTls });
       await move(site, { etcd2: 13, etcd3: 12 });
       await site.untilWritable(...members);

@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { mustExec } from "../../framework/exec.ts";
-import type { Scenario, Site } from "./scenario.ts";
+import type { Scenario, ScenarioContainers } from "./scenario.ts";
 
-function blockOf(site: Site, excerpt: string): string {
+function blockOf(site: ScenarioContainers, excerpt: string): string {
   const block = new CodeBlocks("docs/operations/docker.md").take(excerpt);
   return block.replaceAll(site.setup.images.etclite.name, site.image.name);
 }
 
-async function runBlock(site: Site, excerpt: string): Promise<string> {
+async function runBlock(site: ScenarioContainers, excerpt: string): Promise<string> {
   // Debian 12 has Compose only as a separate command.
   const script = blockOf(site, excerpt).replaceAll("docker compose", "docker-compose --project-name store");
   return (await mustExec("sh", ["-ec", script], { cwd: site.dir, timeoutMs: 120_000 })).stdout;

@@ -7,7 +7,7 @@ import { hostAddress } from "../../framework/containers/host.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { commandOf, members } from "./clusters.ts";
 import { Engine } from "./engine.ts";
-import { listenOnAll, type Scenario, Site } from "./scenario.ts";
+import { listenOnAll, type Scenario, ScenarioContainers } from "./scenario.ts";
 
 const testcontainersScript = `
   const [image, etcdctl] = process.argv.slice(1);
@@ -18,7 +18,7 @@ const testcontainersScript = `
   await container.stop();
 `;
 
-async function runSwarmStack(site: Site): Promise<void> {
+async function runSwarmStack(site: ScenarioContainers): Promise<void> {
   const { engine } = site;
   // The ingress network and virtual addresses would need IPVS in the kernel.
   await mustExec("docker", ["network", "rm", "ingress"], { input: "y\n" });
@@ -45,7 +45,7 @@ export const launcherScenarios: readonly Scenario[] = [
     name: "Podman runs a member, stops it, and starts another container on its volume",
     async run({ setup, image, dir }) {
       const podman = await Engine.startPodman(setup.dir, image);
-      const site = new Site(setup, podman, image, dir);
+      const site = new ScenarioContainers(setup, podman, image, dir);
       await podman.clear();
 
       const start = async (container: string) => {

@@ -1,12 +1,17 @@
 /** Containers with little memory or CPU time. */
 import assert from "node:assert/strict";
 import { members, startCluster } from "./clusters.ts";
-import { listenOnAll, type Scenario, type Site } from "./scenario.ts";
+import { listenOnAll, type Scenario, type ScenarioContainers } from "./scenario.ts";
 
 const writers = 8;
 
 /** Writes `count` keys with the prefix `load/` through the JSON gateway. Rejects if any write fails. */
-async function writeKeys(site: Site, container: string, count: number, valueBytes: number): Promise<void> {
+async function writeKeys(
+  site: ScenarioContainers,
+  container: string,
+  count: number,
+  valueBytes: number,
+): Promise<void> {
   const url = `http://${await site.engine.addressOf(container)}:2379/v3/kv/put`;
   const value = btoa("v".repeat(valueBytes));
 
@@ -23,7 +28,7 @@ async function writeKeys(site: Site, container: string, count: number, valueByte
   await Promise.all(Array.from({ length: writers }, (_, first) => write(first)));
 }
 
-async function countKeys(site: Site, container: string): Promise<number> {
+async function countKeys(site: ScenarioContainers, container: string): Promise<number> {
   return JSON.parse(await site.ctl(container, "--command-timeout=30s get --prefix load/ --write-out=json"))
     .kvs.length;
 }

@@ -21,7 +21,7 @@ export interface Scenario {
   readonly name: string;
   /** Why the scenario does not apply to etcd's image. */
   readonly etcliteOnly?: string;
-  run(site: Site): Promise<void>;
+  run(site: ScenarioContainers): Promise<void>;
 }
 
 /** The flags with which a single member accepts clients from outside its container. */
@@ -29,7 +29,7 @@ export const listenOnAll =
   "--listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://localhost:2379";
 
 /** An engine without containers, the image under test, and an empty directory. */
-export class Site {
+export class ScenarioContainers {
   readonly setup: Setup;
   readonly engine: Engine;
   readonly image: Image;

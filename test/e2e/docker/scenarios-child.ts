@@ -8,7 +8,7 @@ import { Engine } from "./engine.ts";
 import { guideScenarios } from "./guide.ts";
 import { launcherScenarios } from "./launchers.ts";
 import { limitScenarios } from "./limits.ts";
-import { type Scenario, type Setup, Site } from "./scenario.ts";
+import { type Scenario, ScenarioContainers, type Setup } from "./scenario.ts";
 import { signalScenarios } from "./signals.ts";
 import { storageScenarios } from "./storage.ts";
 
@@ -28,7 +28,7 @@ const scenarios = [
 for (const scenario of scenarios) {
   for (const [server, image] of Object.entries(setup.images)) {
     if (server === "etcd" && scenario.etcliteOnly !== undefined) continue;
-    const site = new Site(setup, engine, image, mkdtempSync(join(setup.dir, "scenario-")));
+    const site = new ScenarioContainers(setup, engine, image, mkdtempSync(join(setup.dir, "scenario-")));
     await report.check(`${server}: ${scenario.name}`, () => runAlone(scenario, site), timeoutMs);
   }
 }
@@ -36,7 +36,7 @@ report.finish();
 process.exit();
 
 /** Adds the end of each container's log to a failure. */
-async function runAlone(scenario: Scenario, site: Site): Promise<void> {
+async function runAlone(scenario: Scenario, site: ScenarioContainers): Promise<void> {
   await engine.clear();
   try {
     await scenario.run(site);

@@ -1,10 +1,12 @@
 /** Commands that run as process 1 of a container. */
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { listenOnAll, type Scenario, type Site } from "./scenario.ts";
+import { listenOnAll, type Scenario, type ScenarioContainers } from "./scenario.ts";
 
 /** Returns long-running commands, each with output that shows that it has started its work. */
-async function commandsFor(site: Site): Promise<Record<string, readonly [command: string, output: RegExp]>> {
+async function commandsFor(
+  site: ScenarioContainers,
+): Promise<Record<string, readonly [command: string, output: RegExp]>> {
   const endpoints = `--endpoints=${await site.engine.addressOf("etcd")}:2379`;
   const lease = (await site.ctl("etcd", "lease grant 600")).split(" ")[1];
   const absentPeer = "--name=a --initial-cluster=a=http://localhost:2380,b=http://127.0.0.1:1";

@@ -3,17 +3,21 @@ import assert from "node:assert/strict";
 import { chownSync } from "node:fs";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
-import { listenOnAll, type Scenario, Site } from "./scenario.ts";
+import { listenOnAll, type Scenario, ScenarioContainers } from "./scenario.ts";
 
 const server = `etcd ${listenOnAll}`;
 
 /** Writes a key in one container, and reads it in a second one with the same options. */
-async function assertDataOutlivesContainer(site: Site, options: string, command: string): Promise<void> {
+async function assertDataOutlivesContainer(
+  site: ScenarioContainers,
+  options: string,
+  command: string,
+): Promise<void> {
   await writeAndRemove(site, options, command);
   await assertHasData(site, options, command);
 }
 
-async function writeAndRemove(site: Site, options: string, command: string): Promise<void> {
+async function writeAndRemove(site: ScenarioContainers, options: string, command: string): Promise<void> {
   await site.start("writer", options, command);
   await site.untilWritable("writer");
   await site.ctl("writer", "put key kept");
@@ -21,7 +25,7 @@ async function writeAndRemove(site: Site, options: string, command: string): Pro
   await site.engine.run("rm --volumes writer");
 }
 
-async function assertHasData(site: Site, options: string, command: string): Promise<void> {
+async function assertHasData(site: ScenarioContainers, options: string, command: string): Promise<void> {
   await site.start("reader", options, command);
   await site.untilWritable("reader");
   await site.assertValue("reader", "key", "kept");
@@ -32,7 +36,8 @@ async function assertHasData(site: Site, options: string, command: string): Prom
 export const storageScenarios: readonly Scenario[] = [
   ...["/etcd-data", "/srv/store"].map((path) => ({
     name: `a recreated container finds its data in a named volume at ${path}`,
-    run: (site: Site) => assertDataOutlivesContainer(site, `-v data:${path}`, `${server} --data-dir=${path}`),
+    run: (site: ScenarioContainers) =>
+      assertDataOutlivesContainer(site, `-v data:${path}`, `${server} --data-dir=${path}`),
   })),
   {
     name: "a host directory that Docker creates is writable",
@@ -60,7 +65,7 @@ export const storageScenarios: readonly Scenario[] = [
     async run(site) {
       const [volume, command] = ["-v data:/etcd-data", `${server} --data-dir=/etcd-data`];
       await writeAndRemove(
-        new Site(site.setup, site.engine, site.setup.images.etcd, site.dir),
+        new ScenarioContainers(site.setup, site.engine, site.setup.images.etcd, site.dir),
         volume,
         command,
       );

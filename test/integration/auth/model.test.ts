@@ -50,7 +50,7 @@ const methods: readonly DescMethod[] = [
 /** The responses of a call, or its error message. */
 type Outcome = Fields[] | string;
 
-class World {
+class AuthServer {
   readonly server: EtcdServer;
   readonly #routes: GrpcRoutes;
 
@@ -101,10 +101,10 @@ const contains = ([from, to]: readonly [string, string], key: string): boolean =
 /** One user with random roles, on two servers. */
 class Run {
   readonly #random: Prng;
-  readonly #worlds: readonly World[];
+  readonly #worlds: readonly AuthServer[];
   readonly #granted = new Map<string, { permType: Permission_Type; range: [string, string] }>();
 
-  constructor(seed: number, worlds: readonly World[]) {
+  constructor(seed: number, worlds: readonly AuthServer[]) {
     this.#random = new Prng(seed);
     this.#worlds = worlds;
   }
@@ -248,7 +248,7 @@ it("reveals no key that a user may not read, and changes none that it may not wr
   for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
     const start = async () => {
       const authentication = fakeAuthentication(undefined, { trustCertificates: true });
-      return new World((await startTestServer({ clock: systemClock, authentication })).server);
+      return new AuthServer((await startTestServer({ clock: systemClock, authentication })).server);
     };
     const worlds = [await start(), await start()];
     try {

@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { requireWritable } from "../../../src/backup/directory-target.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { Site, utl } from "../recovery/site.ts";
+import { MemberWithBackup, utl } from "../recovery/member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-backup-checks-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
 it("a member lists a problem while its key file is missing", { timeout: 180_000 }, async () => {
-  const site = new Site(root);
+  const site = new MemberWithBackup(root);
   const backupKeyFile = join(site.dir, "key");
   writeFileSync(backupKeyFile, await utl("keygen"));
   await using etcd = await site.start({ backupKeyFile });

@@ -21,7 +21,7 @@ import { link, TestBackup } from "../../../src/backup/testing/test-backup.ts";
 import { removeReplaced } from "../../../src/cmd/etcdutl/backup/remove-replaced.ts";
 import { isInMemory } from "../../../src/lib/runtime/temporary-dir.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
-import { keysOf, Site, utl } from "../recovery/site.ts";
+import { keysOf, MemberWithBackup, utl } from "../recovery/member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-drills-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -40,7 +40,7 @@ const stateOf = (dir: string) =>
   );
 
 function newSite() {
-  const site = new Site(root);
+  const site = new MemberWithBackup(root);
   const temp = join(site.dir, "temp");
   mkdirSync(temp);
 
@@ -209,7 +209,7 @@ describe("utl drill", () => {
 describe("utl backups --remove-replaced", () => {
   /** The member restores itself after the loss of its disk, which replaces its first history. */
   async function restoredSite() {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["a"]);
     rmSync(site.dataDir, { recursive: true });
     await site.write(["b"], { backupRetentionMs: 1, backupKeep: 1 });

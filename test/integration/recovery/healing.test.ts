@@ -7,18 +7,18 @@ import { after, describe, it } from "node:test";
 import { lockDir } from "../../../src/lib/runtime/dir-lock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { repairData } from "../../../src/recovery/repair-data.ts";
-import { keysOf, Site } from "./site.ts";
+import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
-const repair = ({ dataDir }: Site, mayLoseLastWrites = true, walDir?: string) =>
+const repair = ({ dataDir }: MemberWithBackup, mayLoseLastWrites = true, walDir?: string) =>
   repairData({ dataDir, walDir }, mayLoseLastWrites, silentLogger);
 
 describe("an embedded member with unusable data", () => {
   it("rebuilds its database from the WAL, without a restore", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const revision = await site.write(["a", "b"]);
     site.zeroDatabaseHeader();
 
@@ -28,7 +28,7 @@ describe("an embedded member with unusable data", () => {
   });
 
   it("restores its own history if nothing local is left", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["a", "b"]);
     site.zeroDatabaseHeader();
     site.removeWalSegments();
@@ -39,7 +39,7 @@ describe("an embedded member with unusable data", () => {
   });
 
   it("does not restore the history of a drill", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const early = await site.write(["a"]);
     await site.write(["b"]);
     await site.drill(early);
@@ -55,7 +55,7 @@ describe("an embedded member with unusable data", () => {
 
 describe("the automatic repair", () => {
   it("leaves the data unchanged if it would lose a key", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["bad", "good"]);
     site.corruptValue("bad");
     site.removeWalSegments();
@@ -66,7 +66,7 @@ describe("the automatic repair", () => {
   });
 
   it("loses the last writes only if it may, and reports the revision that it would keep", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const revision = await site.write(["a"]);
     site.removeWalSegments();
 
@@ -77,7 +77,7 @@ describe("the automatic repair", () => {
   });
 
   it("is blocked while the disk of the WAL may not be mounted", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const walDir = join(site.dir, "wal");
     await site.write(["a"], { walDir });
     renameSync(walDir, join(site.dir, "unmounted wal"));
@@ -88,7 +88,7 @@ describe("the automatic repair", () => {
   });
 
   it("is blocked by a lock, and by a peer", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     {
       await using etcd = await site.start({ listenPeerUrls: "http://127.0.0.1:0" });
       const body = JSON.stringify({ peerURLs: ["http://127.0.0.1:1"], isLearner: true });

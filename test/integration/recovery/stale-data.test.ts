@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { keysOf, runPrinted, Site, utl } from "./site.ts";
+import { keysOf, MemberWithBackup, runPrinted, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stale-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -13,7 +13,7 @@ const slow = { timeout: 120_000 };
 
 /** The member has the key "early", and its backup also "late", at `revision`. */
 async function oldImage() {
-  const site = new Site(root);
+  const site = new MemberWithBackup(root);
   await site.write(["early"]);
   const rollBack = site.saveImage();
   const revision = await site.write(["late"]);
@@ -22,7 +22,7 @@ async function oldImage() {
 }
 
 /** Resolves with the message of the error with which the start fails. */
-async function refusalOf(site: Site): Promise<string> {
+async function refusalOf(site: MemberWithBackup): Promise<string> {
   const result = await site.start().catch((error: Error) => error);
   if (result instanceof Error) return result.message;
   await result.close();
@@ -77,7 +77,7 @@ describe("a member whose backup has later writes", () => {
   });
 
   it("keeps its history current if it is idle while a drill uses its target", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const early = await site.write(["early"]);
     {
       await using etcd = await site.start();
@@ -94,7 +94,7 @@ describe("a member whose backup has later writes", () => {
   });
 
   it("is not replaced by a drill that has used its target", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     const early = await site.write(["early"]);
     await site.write(["late"]);
     await site.drill(early);
@@ -121,7 +121,7 @@ describe("a member whose backup has later writes", () => {
   });
 
   it("also stops if a lease has ended meanwhile", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     {
       await using etcd = await site.start();
       const lease = await etcd.client.lease.grant(3);
@@ -175,7 +175,7 @@ describe("a member whose backup has later writes", () => {
 
 describe("the commands of an operator", () => {
   it("change nothing on a member that runs, or that does not wait", slow, async () => {
-    const site = new Site(root);
+    const site = new MemberWithBackup(root);
     await site.write(["key"]);
     const restore = ["restore", "--from", site.backupTo, "--data-dir", site.dataDir];
     await assert.rejects(utl("keep-data", "--data-dir", site.dataDir), /is not waiting for an operator/);

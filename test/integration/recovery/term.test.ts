@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import type { EtcdOptions } from "../../../src/embed/npm/index.ts";
-import { Site, utl } from "./site.ts";
+import { MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-term-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
 /** Starts the member, which costs an election, and resolves with the header of a write. */
-async function headerOf(site: Site, options?: EtcdOptions) {
+async function headerOf(site: MemberWithBackup, options?: EtcdOptions) {
   await using etcd = await site.start(options);
   const response = await fetch(`${etcd.endpoint}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}' });
   const { header } = (await response.json()) as { header: Record<string, string> };
@@ -22,7 +22,7 @@ async function headerOf(site: Site, options?: EtcdOptions) {
 }
 
 interface Earlier {
-  readonly site: Site;
+  readonly site: MemberWithBackup;
   readonly rollBack: () => void;
   readonly snapshot: string;
 }
@@ -57,7 +57,7 @@ const recoveries: Record<string, (earlier: Earlier) => Promise<EtcdOptions>> = {
 };
 
 async function saveEarlier(): Promise<Earlier> {
-  const site = new Site(root);
+  const site = new MemberWithBackup(root);
   const snapshot = join(site.dir, "snapshot.db");
   {
     await using etcd = await site.start();

@@ -24,7 +24,7 @@ import { newSchema, openStore } from "./stores.ts";
 const shortTimeoutMs = 1_500;
 
 /** One check's log, which ends at index 13, and the resources to release afterwards. */
-class Scene {
+class LogStores {
   readonly schema = newSchema();
   readonly primary: PostgresServer;
   readonly cleanups: (() => unknown)[] = [];
@@ -104,7 +104,7 @@ const awaitsStandby = "wait_event = 'SyncRep'";
 const awaitsLock = "wait_event_type = 'Lock'";
 
 type Checks<Args extends unknown[] = []> = Readonly<
-  Record<string, (scene: Scene, ...args: Args) => Promise<void>>
+  Record<string, (scene: LogStores, ...args: Args) => Promise<void>>
 >;
 
 const races: Checks = {
@@ -318,7 +318,7 @@ const withSynchronousStandby: Checks<[standby: PostgresServer]> = {
 
   async "terminate: backends do not pile up while the standby is away"(scene, standby) {
     const store = await scene.openImpatient();
-    const neighbour = new Scene(scene.primary);
+    const neighbour = new LogStores(scene.primary);
     scene.cleanups.push(() => neighbour.cleanups[0]!());
     const otherLog = await neighbour.open();
     await createTestLog(otherLog);
@@ -372,8 +372,8 @@ const withLaggingStandby: Checks<[store: LogStore, failOver: () => Promise<void>
   },
 };
 
-async function inScene(primary: PostgresServer, body: (scene: Scene) => Promise<void>): Promise<void> {
-  const scene = new Scene(primary);
+async function inScene(primary: PostgresServer, body: (scene: LogStores) => Promise<void>): Promise<void> {
+  const scene = new LogStores(primary);
   try {
     await createTestLog(await scene.open());
     await body(scene);
@@ -409,7 +409,7 @@ export const storeWithStandby: Part = async ({ report }) => {
 
 export const storeFailovers: Part = async ({ report }) => {
   for (const [name, body] of Object.entries(withLaggingStandby)) {
-    const run = async (scene: Scene) => {
+    const run = async (scene: LogStores) => {
       const { primary } = scene;
       const standby = await primary.addStandby({ synchronous: false });
       const store = await scene.open([primary, standby]);

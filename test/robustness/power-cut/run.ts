@@ -11,10 +11,10 @@ import { printTable } from "../../framework/table.ts";
 import { buildBootFiles, installPackages } from "./boot-files.ts";
 import { type FileSystem, fileSystems } from "./file-systems.ts";
 import { Guest } from "./guest.ts";
+import type { Phase, Scenario } from "./recorded-server.ts";
 import { compileWithSwitches, environmentWithout, syncSites } from "./removed-syncs.ts";
 import { automaticRestore, backup, restore, store, wal } from "./scenarios.ts";
 import { snapshot } from "./snapshot-scenario.ts";
-import type { Phase, Scenario } from "./stage.ts";
 import { DataLossError, runTrial, type TrialResult } from "./trial.ts";
 
 const { options, binary, dir } = setUpSuite(

@@ -9,7 +9,7 @@ import { TestClient } from "../../framework/test-client.ts";
 import { checkRows, WrongDataError } from "../crash/model.ts";
 import { checkDir } from "../power/checks.ts";
 import { fill } from "../power/fill-log.ts";
-import { filesDir, type Scenario, type Stage } from "./stage.ts";
+import { filesDir, type RecordedServer, type Scenario } from "./recorded-server.ts";
 import type { Progress } from "./timeline.ts";
 
 /** The same on the host and in the guest. Nothing connects to this URL. */
@@ -25,7 +25,7 @@ const backupFlags = (dir: string) => [`--backup-to=${dir}/backup`, "--backup-del
 
 /** Runs a server on the host, on the `data` in `dir`, until `action` has finished. */
 async function withServer<T>(
-  { binary }: Stage,
+  { binary }: RecordedServer,
   dir: string,
   flags: readonly string[],
   action: (server: ServerProcess) => Promise<T>,
@@ -40,7 +40,7 @@ async function withServer<T>(
 }
 
 /** Restarts the member, reads its data, and then checks the parts of its files that no read has touched. */
-async function inspectMember(stage: Stage, dir: string): Promise<Progress> {
+async function inspectMember(stage: RecordedServer, dir: string): Promise<Progress> {
   const progress = await withServer(stage, dir, [], (server) => stage.workload.inspect(server));
   await checkDir(stage.binary, join(dir, "data"));
   return progress;
@@ -64,7 +64,7 @@ export const wal: Scenario = async (stage) => {
 };
 
 /** Grows the WAL until it has lost all its current entries. Only the trim itself syncs the database meanwhile. */
-async function fillUntilTrimmed(stage: Stage): Promise<void> {
+async function fillUntilTrimmed(stage: RecordedServer): Promise<void> {
   const { calls } = stage.timeline;
   const earlierCalls = calls.length;
   await stage.waitUntil("a new WAL segment is removed again", async () => {

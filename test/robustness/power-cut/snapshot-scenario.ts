@@ -10,7 +10,7 @@ import { freePort } from "../../framework/ports.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { checkDir } from "../power/checks.ts";
-import { filesDir, type Scenario, type Stage } from "./stage.ts";
+import { filesDir, type RecordedServer, type Scenario } from "./recorded-server.ts";
 
 interface Member {
   readonly dir: string;
@@ -102,10 +102,10 @@ export const snapshot: Scenario = async (stage) => {
 };
 
 /** An install lasts from the marker of the new database until the old database has been removed. */
-const installs = ({ timeline }: Stage) =>
+const installs = ({ timeline }: RecordedServer) =>
   timeline.spans(/^openat.*\/store\.2\.unfinished"/, /^unlink.*\/store\.unfinished"/);
 
-async function describeMembers({ dir }: Stage): Promise<[Member, Member, Member]> {
+async function describeMembers({ dir }: RecordedServer): Promise<[Member, Member, Member]> {
   const peers = [];
   for (const name of ["leader", "third", "lagging"]) {
     const peerPort = await freePort();

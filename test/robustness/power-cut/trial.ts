@@ -8,10 +8,16 @@ import { chooseCuts, isInside, type Recorded } from "./choose-cuts.ts";
 import { type Cut, type Image, imageAfter } from "./disk.ts";
 import { type FileSystem, formatDisk } from "./file-systems.ts";
 import { devices } from "./guest.ts";
-import { filesDir, type Recording, type Scenario, Stage, type StageOptions } from "./stage.ts";
+import {
+  filesDir,
+  RecordedServer,
+  type RecordedServerOptions,
+  type Recording,
+  type Scenario,
+} from "./recorded-server.ts";
 import type { Progress } from "./timeline.ts";
 
-export interface TrialOptions extends StageOptions {
+export interface TrialOptions extends RecordedServerOptions {
   readonly fileSystem: FileSystem;
   readonly hasFua: boolean;
   readonly scenario: Scenario;
@@ -79,7 +85,7 @@ async function record(
   guest.disk.load(new Map(initial));
   await guest.run(`device=${device}; ${fileSystem.mount}; mkdir ${filesDir}; sync`);
 
-  const stage = new Stage(options);
+  const stage = new RecordedServer(options);
   const { timeline } = stage;
   const onTrace = (output: Buffer) => timeline.addTrace(output.toString());
   guest.trace.on("data", onTrace);

@@ -6,9 +6,9 @@ import { renameSync, rmSync, writeFileSync } from "node:fs";
 import type { Random } from "../../framework/random.ts";
 import { corruptFile } from "../faults/corrupt-file.ts";
 import { pause } from "./host.ts";
-import type { World } from "./world.ts";
+import type { UnattendedCluster } from "./unattended-cluster.ts";
 
-type Accident = (world: World, random: Random) => Promise<unknown>;
+type Accident = (world: UnattendedCluster, random: Random) => Promise<unknown>;
 
 const shortMs = 10_000;
 const longMs = 25_000;

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { roleAdd, roleGrantPermission, userAdd, userGrantRole } from "../../../src/client/methods/auth.ts";
 import { prefixEnd } from "../../../src/lib/bytes.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { type ApiServer, ControlPlanes, kubeBinaries } from "../../compat/kubernetes/control-planes.ts";
 import { startControllers, startScheduler } from "../../compat/kubernetes/controllers.ts";
-import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../compat/kubernetes/world.ts";
 import type { Daemon } from "../../framework/daemon.ts";
 import { caFile } from "./certificates.ts";
-import type { World } from "./world.ts";
+import type { UnattendedCluster } from "./unattended-cluster.ts";
 import { bytes } from "./writers.ts";
 
 const user = "kube-apiserver";
@@ -18,8 +18,8 @@ const configMaps = "/api/v1/namespaces/default/configmaps";
 const retryTimeoutMs = 120_000;
 
 export class Kubernetes {
-  readonly #cluster: World;
-  readonly #kube: KubeWorld;
+  readonly #cluster: UnattendedCluster;
+  readonly #kube: ControlPlanes;
   readonly #dir: string;
   #api: ApiServer | undefined;
   /**
@@ -29,15 +29,15 @@ export class Kubernetes {
   #components: { readonly start: () => Promise<Daemon>; daemon: Daemon }[] = [];
   #objectCount = 0;
 
-  private constructor(cluster: World, kube: KubeWorld, dir: string) {
+  private constructor(cluster: UnattendedCluster, kube: ControlPlanes, dir: string) {
     this.#cluster = cluster;
     this.#kube = kube;
     this.#dir = dir;
   }
 
   /** Requires a serving cluster. Builds Kubernetes if necessary, which is slow the first time. */
-  static async start(cluster: World, binary: string, dir: string): Promise<Kubernetes> {
-    const kube = await KubeWorld.create(dir, binary, await kubeBinaries());
+  static async start(cluster: UnattendedCluster, binary: string, dir: string): Promise<Kubernetes> {
+    const kube = await ControlPlanes.create(dir, binary, await kubeBinaries());
     const kubernetes = new Kubernetes(cluster, kube, dir);
     await cluster.certificates.issue(dir, 365, user);
     await kubernetes.#addUser();

@@ -8,11 +8,11 @@ import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { killOnExit, mustExec } from "../../framework/exec.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { caFile } from "./certificates.ts";
-import { password, type World } from "./world.ts";
+import { password, type UnattendedCluster } from "./unattended-cluster.ts";
 import { prefix, type Writers } from "./writers.ts";
 
 export interface LostKeys {
-  readonly world: World;
+  readonly world: UnattendedCluster;
   readonly binary: string;
   /** The last revision that contained the keys. */
   readonly revision: number;

@@ -16,7 +16,7 @@ import { accidents } from "./accidents.ts";
 import { pause } from "./host.ts";
 import { Kubernetes } from "./kubernetes.ts";
 import { restoreKeys } from "./restore-keys.ts";
-import { World } from "./world.ts";
+import { UnattendedCluster } from "./unattended-cluster.ts";
 import { Writers } from "./writers.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -47,7 +47,7 @@ const everyMs = (Number(options.minutes) * 60_000) / count;
 const names = select(Object.keys(accidents), options.only);
 console.log(`seed ${seed}`);
 
-const world = await World.create(binary, dir, diskBytes);
+const world = await UnattendedCluster.create(binary, dir, diskBytes);
 const writers = new Writers(() => world.connect());
 const rows: string[][] = [];
 let kubernetes: Kubernetes | undefined;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { copyRepository } from "../../framework/copy-repository.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
-import { copy, type Rule } from "./site.ts";
+import { copy, type Rule } from "./observed-cluster.ts";
 
 interface Bug {
   readonly rule: Rule;

@@ -5,18 +5,18 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, watch } f
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
-import { type Member, type Site, Violation } from "./site.ts";
+import { type Member, type ObservedCluster, Violation } from "./observed-cluster.ts";
 
 export const forced = { "force-new-cluster": true };
 
 export class Operator {
   /** The remedies that the latest `recover` has followed. */
   followed: string[] = [];
-  readonly #site: Site;
+  readonly #site: ObservedCluster;
   readonly #member: Member;
   readonly #random: Random;
 
-  constructor(site: Site, random: Random) {
+  constructor(site: ObservedCluster, random: Random) {
     this.#site = site;
     this.#member = site.first;
     this.#random = random;

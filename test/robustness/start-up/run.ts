@@ -16,8 +16,8 @@ import { keepScratchDirs } from "../../framework/scratch.ts";
 import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { bugs, compileWith } from "./injected-bugs.ts";
+import { ObservedCluster, remove, type Shape, Violation } from "./observed-cluster.ts";
 import { runSequence, type Step, stepNames } from "./sequences.ts";
-import { remove, type Shape, Site, Violation } from "./site.ts";
 import { originsOf, stateTrials, type Trial } from "./states.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -43,7 +43,7 @@ const { options, binary, dir } = setUpSuite(
 interface Group {
   readonly name: string;
   readonly shape: Shape;
-  prepare(site: Site, steps: string | undefined): Promise<Trial[]>;
+  prepare(site: ObservedCluster, steps: string | undefined): Promise<Trial[]>;
 }
 
 const seed = seedFrom(options.seed);
@@ -64,7 +64,7 @@ const groups = shapes.flatMap((shape): Group[] => {
   const states = originsOf(shape).map((origin) => ({
     name: `state/${label}/${origin}`,
     shape,
-    prepare: (site: Site) => stateTrials(site, origin),
+    prepare: (site: ObservedCluster) => stateTrials(site, origin),
   }));
   const restores = shape.backup === "restore" || (shape.backup === "default" && shape.state === "auto");
   if (!restores || shape.size === 2) return states;
@@ -78,7 +78,7 @@ const groups = shapes.flatMap((shape): Group[] => {
   ];
 });
 
-function sequenceTrials(site: Site, choices: Random, steps: string | undefined): Trial[] {
+function sequenceTrials(site: ObservedCluster, choices: Random, steps: string | undefined): Trial[] {
   const draw = () => Array.from({ length: choices.between(2, 5) }, () => choices.pick(stepNames)).join();
   return (steps ? [steps] : Array.from({ length: Number(options.sample ?? 20) }, draw)).map((name) => ({
     name,
@@ -90,7 +90,7 @@ function sequenceTrials(site: Site, choices: Random, steps: string | undefined):
 }
 
 async function runGroup(group: Group): Promise<void> {
-  const site = await Site.create(binary, mkdtempSync(join(dir, "site-")), group.shape);
+  const site = await ObservedCluster.create(binary, mkdtempSync(join(dir, "site-")), group.shape);
   const fail = (name: string, error: unknown) => report.fail(name, site.describe(error));
   const all = await group.prepare(site, options.steps).catch((error) => void fail(group.name, error));
   await site.kill();
@@ -112,7 +112,7 @@ async function runGroup(group: Group): Promise<void> {
 async function runCheck(server: string, name: string): Promise<void> {
   const group = groups.find((one) => name.startsWith(`${one.name} `))!;
   const trial = name.slice(group.name.length + 1);
-  const site = await Site.create(server, mkdtempSync(join(dir, "site-")), group.shape);
+  const site = await ObservedCluster.create(server, mkdtempSync(join(dir, "site-")), group.shape);
   try {
     await (await group.prepare(site, trial)).find((one) => one.name === trial)!.run(randomFor(seed, name));
   } finally {

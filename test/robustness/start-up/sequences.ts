@@ -4,12 +4,12 @@ import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Random } from "../../framework/random.ts";
+import { copy, filesIn, type ObservedCluster, remove, Violation } from "./observed-cluster.ts";
 import { forced, Operator } from "./operator.ts";
-import { copy, filesIn, remove, type Site, Violation } from "./site.ts";
 import { faults } from "./states.ts";
 
 interface Context {
-  readonly site: Site;
+  readonly site: ObservedCluster;
   readonly operator: Operator;
   readonly random: Random;
   /** Copies of the first member's disk, one from before each step. All lack writes. */
@@ -216,7 +216,7 @@ async function catchUpLate({ site, operator }: Context): Promise<void> {
   site.checkKeys(await operator.recover());
 }
 
-async function whileOffline(site: Site, body: () => Promise<void>): Promise<void> {
+async function whileOffline(site: ObservedCluster, body: () => Promise<void>): Promise<void> {
   renameSync(site.backup, `${site.backup}.away`);
   writeFileSync(site.backup, "");
   await body();
@@ -224,7 +224,7 @@ async function whileOffline(site: Site, body: () => Promise<void>): Promise<void
   renameSync(`${site.backup}.away`, site.backup);
 }
 
-async function rebuilt(site: Site): Promise<void> {
+async function rebuilt(site: ObservedCluster): Promise<void> {
   await site.serve();
   await eventually(
     "all members vote",
@@ -236,7 +236,11 @@ async function rebuilt(site: Site): Promise<void> {
   );
 }
 
-export async function runSequence(site: Site, names: readonly Step[], random: Random): Promise<string> {
+export async function runSequence(
+  site: ObservedCluster,
+  names: readonly Step[],
+  random: Random,
+): Promise<string> {
   const context: Context = { site, random, operator: new Operator(site, random), images: [] };
   await site.serve();
   for (const [at, name] of [...names, "lost-disk" as const].entries()) {

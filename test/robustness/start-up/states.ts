@@ -6,8 +6,16 @@ import { exec, mustExec } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
 import { tool } from "../../framework/tools.ts";
 import { untilRedundant } from "../witness/test-witness.ts";
+import {
+  copy,
+  entriesIn,
+  filesIn,
+  type ObservedCluster,
+  remove,
+  type Shape,
+  Violation,
+} from "./observed-cluster.ts";
 import { Operator } from "./operator.ts";
-import { copy, entriesIn, filesIn, remove, type Shape, type Site, Violation } from "./site.ts";
 
 export const faults = {
   missing: remove,
@@ -25,19 +33,19 @@ export const faults = {
 const origins = {
   stopped: async () => {},
   killed: async () => {},
-  async repaired(site: Site) {
+  async repaired(site: ObservedCluster) {
     await site.serve();
     await site.write();
     await site.stop();
     faults.zeroed(site.first.path("store/store.db"));
     await mustExec(site.binary, ["utl", "repair", "--data-dir", site.first.dataDir]);
   },
-  async converted(site: Site) {
+  async converted(site: ObservedCluster) {
     site.first.start({ "initial-cluster-state": "new", "enable-grpc-gateway": true }, await tool("etcd"));
     await site.write();
     await site.stop();
   },
-  async snapshot(site: Site) {
+  async snapshot(site: ObservedCluster) {
     for (const peer of site.peers) peer.settings = { "snapshot-count": 5, "snapshot-catchup-entries": 1 };
     await site.serve();
     await site.first.process!.stop();
@@ -62,7 +70,7 @@ export interface Trial {
 }
 
 /** Creates the directory. Its trials share the site's ports, and must run one at a time. */
-export async function stateTrials(site: Site, origin: Origin): Promise<Trial[]> {
+export async function stateTrials(site: ObservedCluster, origin: Origin): Promise<Trial[]> {
   const { first, shape } = site;
   await origins[origin](site);
   await site.serve();
@@ -92,7 +100,7 @@ export async function stateTrials(site: Site, origin: Origin): Promise<Trial[]> 
   );
 }
 
-async function checkStart(site: Site, random: Random, names: readonly string[]): Promise<string> {
+async function checkStart(site: ObservedCluster, random: Random, names: readonly string[]): Promise<string> {
   const { first, shape } = site;
   first.notePrecious();
   first.configure();

@@ -6,13 +6,16 @@ import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.t
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { httpGet } from "../../framework/http.ts";
 import { DiskStall, filesOf } from "../crash/disk-stall.ts";
-import type { Pair } from "./pair.ts";
 import { type TestWitness, WitnessServer, witnessMetric } from "./test-witness.ts";
+import type { WitnessedCluster } from "./witnessed-cluster.ts";
 
 export interface Context {
   readonly hub: WitnessServer;
   /** Starts a pair, which the caller closes. */
-  start(options?: { readonly witness?: TestWitness; readonly settings?: Settings }): Promise<Pair>;
+  start(options?: {
+    readonly witness?: TestWitness;
+    readonly settings?: Settings;
+  }): Promise<WitnessedCluster>;
   /** Prints a pause in milliseconds, and fails the check if it is too long. */
   onPause(ms: number): void;
 }
@@ -23,7 +26,7 @@ type Scenario = (context: Context) => Promise<void>;
 const failover =
   (
     role: "leader" | "follower",
-    begin: (victim: ClusterMember, pair: Pair) => Promise<() => unknown>,
+    begin: (victim: ClusterMember, pair: WitnessedCluster) => Promise<() => unknown>,
   ): Scenario =>
   async ({ start, onPause }) => {
     const pair = await start();
@@ -40,7 +43,7 @@ const failover =
     await pair.untilRedundant();
   };
 
-async function kill(victim: ClusterMember, { cluster }: Pair) {
+async function kill(victim: ClusterMember, { cluster }: WitnessedCluster) {
   await victim.kill();
   return () => cluster.startMember(victim);
 }
@@ -52,7 +55,7 @@ async function stall({ server, dataDir }: ClusterMember) {
 }
 
 /** Kills the follower, and returns it after the leader has acknowledged writes that it lacks. */
-async function goSolo(pair: Pair): Promise<[solo: ClusterMember, stale: ClusterMember]> {
+async function goSolo(pair: WitnessedCluster): Promise<[solo: ClusterMember, stale: ClusterMember]> {
   const [leader, follower] = await pair.roles();
   await follower.kill();
   await pair.untilWritten();
@@ -60,7 +63,7 @@ async function goSolo(pair: Pair): Promise<[solo: ClusterMember, stale: ClusterM
   return [leader, follower];
 }
 
-async function assertStatus(pair: Pair, member: ClusterMember, expected: RegExp): Promise<void> {
+async function assertStatus(pair: WitnessedCluster, member: ClusterMember, expected: RegExp): Promise<void> {
   await eventually(
     `witness status reports ${expected}`,
     async () => {
@@ -72,12 +75,12 @@ async function assertStatus(pair: Pair, member: ClusterMember, expected: RegExp)
   );
 }
 
-const witnessIdOf = async (pair: Pair): Promise<string> =>
+const witnessIdOf = async (pair: WitnessedCluster): Promise<string> =>
   JSON.parse((await pair.ctl(pair.cluster.members[0]!, "witness", "status", "-w=json")).stdout).members[0]
     .witness_id;
 
 /** Waits until the pair has replaced the witness `id`, and checks that the new one works. */
-async function assertReplaced(pair: Pair, id: string): Promise<void> {
+async function assertReplaced(pair: WitnessedCluster, id: string): Promise<void> {
   await eventually("the witness is replaced", async () => ![id, ""].includes(await witnessIdOf(pair)), {
     retryOnError: true,
     timeoutMs: 60_000,
@@ -94,7 +97,7 @@ const withBackup = (hub: WitnessServer) => ({
 });
 
 /** Returns the time, on the `performance.now()` clock, up to which the backup has all acknowledged writes. */
-async function untilBackedUp(pair: Pair, leader: ClusterMember): Promise<number> {
+async function untilBackedUp(pair: WitnessedCluster, leader: ClusterMember): Promise<number> {
   const backedUpMs = performance.now();
   await pair.untilWritten();
   const sinceSeconds = Date.now() / 1_000;
@@ -110,7 +113,7 @@ async function untilBackedUp(pair: Pair, leader: ClusterMember): Promise<number>
 }
 
 /** Copies the member's data directory. The result kills both members, and starts this one from the copy. */
-function keepImage({ cluster }: Pair, member: ClusterMember): () => Promise<unknown> {
+function keepImage({ cluster }: WitnessedCluster, member: ClusterMember): () => Promise<unknown> {
   const image = `${member.dataDir}.image`;
   member.pause();
   cpSync(member.dataDir, image, { recursive: true });
@@ -124,7 +127,7 @@ function keepImage({ cluster }: Pair, member: ClusterMember): () => Promise<unkn
 }
 
 /** Follows the advice in the winner's log. */
-async function endSplitBrain(pair: Pair, winner: ClusterMember): Promise<void> {
+async function endSplitBrain(pair: WitnessedCluster, winner: ClusterMember): Promise<void> {
   const remedy = /member remove \w+/.exec(winner.log())![0].split(" ");
   await eventually("the member is removed", async () => (await pair.ctl(winner, ...remedy)).status === 0, {
     retryOnError: true,

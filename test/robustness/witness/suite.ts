@@ -12,8 +12,8 @@ import { withTimeout } from "../../framework/report.ts";
 import { binary, dir } from "../../framework/suite-environment.ts";
 import { stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import { type Context, failures } from "./failures.ts";
-import { Pair } from "./pair.ts";
 import { WitnessServer, witnessMetric } from "./test-witness.ts";
+import { WitnessedCluster } from "./witnessed-cluster.ts";
 
 /** The longest acceptable pause of writes. */
 const pauseMsMax = 3_000;
@@ -116,7 +116,7 @@ const kinds = hasMinio ? ["etcd", "s3", "minio"] : ["etcd", "s3"];
 for (const kind of kinds) {
   describe(`${kind}:`, () => {
     let hub: WitnessServer;
-    let pair: Pair | undefined;
+    let pair: WitnessedCluster | undefined;
 
     after(() => hub?.close());
     afterEach(async () => {
@@ -126,7 +126,7 @@ for (const kind of kinds) {
 
     const start: Context["start"] = async ({ witness, settings } = {}) => {
       const pairDir = mkdtempSync(join(dir, "pair-"));
-      pair = await Pair.start(binary, pairDir, witness ?? (await hub.newWitness()), settings);
+      pair = await WitnessedCluster.start(binary, pairDir, witness ?? (await hub.newWitness()), settings);
       return pair;
     };
 

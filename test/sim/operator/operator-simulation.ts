@@ -20,12 +20,12 @@ import { urlOf } from "../world/sim-cluster.ts";
 import { type Credential, type Host, tokenSignedWith } from "./host.ts";
 import { Ledger } from "./ledger.ts";
 import { type Restore, restoreInto } from "./restore.ts";
-import { type Request, requestOf, Site, type SiteOptions } from "./site.ts";
+import { type Request, requestOf, SimHosts, type SimHostsOptions } from "./sim-hosts.ts";
 
 const commands = ["revoke", "rotate", "evict", "replace", "back up", "restore", "rebuild", "force"] as const;
 export type Command = (typeof commands)[number];
 
-export interface OperatorOptions extends SiteOptions {
+export interface OperatorOptions extends SimHostsOptions {
   /** Default: ten at random. */
   readonly commands?: readonly Command[];
 }
@@ -49,7 +49,7 @@ export class OperatorSimulation {
   /** The commands that have run, with their circumstances. */
   readonly history: string[] = [];
   readonly #options: OperatorOptions;
-  readonly #site: Site;
+  readonly #site: SimHosts;
   readonly #ledger = new Ledger();
   readonly #snapshots: { readonly bytes: Uint8Array; readonly revision: bigint }[] = [];
   /** The latest token that a command has printed. That of a rotation still has the previous secret. */
@@ -60,7 +60,7 @@ export class OperatorSimulation {
 
   constructor(options: OperatorOptions) {
     this.#options = options;
-    this.#site = new Site(options);
+    this.#site = new SimHosts(options);
     this.#token = this.#site.hosts[0]!.file;
     this.#site.onStep = () => this.#checkStep();
   }

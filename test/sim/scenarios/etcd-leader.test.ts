@@ -4,7 +4,7 @@ import { noMember } from "../../../src/lib/ids.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { startedCluster } from "./cluster-client.ts";
-import { logOf, started } from "./pair.ts";
+import { logOf, started } from "./sim-witnessed-cluster.ts";
 
 /** From now on, `etcd` sends no marker, and neither checkpoints nor revokes leases. */
 function imitateEtcd(cluster: SimCluster, etcd: SimMember): void {

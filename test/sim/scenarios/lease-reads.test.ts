@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startedCluster } from "./cluster-client.ts";
-import { stall } from "./pair.ts";
+import { stall } from "./sim-witnessed-cluster.ts";
 
 describe("a leader with a slower disk than its followers", () => {
   for (const route of ["directly", "through a follower"]) {

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { openClaimFile } from "../../../src/embed/witness/witness.ts";
 import { bytesOf } from "../clients/workload.ts";
 import type { SimMember } from "../world/sim-member.ts";
-import { logOf, solo, started, witnessOf } from "./pair.ts";
+import { logOf, solo, started, witnessOf } from "./sim-witnessed-cluster.ts";
 
 type World = Awaited<ReturnType<typeof started>>;
 

@@ -5,7 +5,7 @@ import { bytesOf } from "../clients/workload.ts";
 import { type SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { healthyLink } from "../world/sim-witness.ts";
-import { logOf, Pair, solo, stall, started, witnessOf } from "./pair.ts";
+import { logOf, SimWitnessedCluster, solo, stall, started, witnessOf } from "./sim-witnessed-cluster.ts";
 
 const roles = ["leader", "follower"] as const;
 
@@ -404,7 +404,7 @@ describe("a pair with a witness", () => {
   ];
   for (const [reason, prepare] of obstacles) {
     it(`adds no witness, and reports: ${reason.source}`, async () => {
-      const { cluster, client } = new Pair();
+      const { cluster, client } = new SimWitnessedCluster();
       prepare(cluster);
       const { stored } = cluster.witness!;
       cluster.startAll();

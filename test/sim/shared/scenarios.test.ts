@@ -9,7 +9,7 @@ import { members } from "./scenarios/members.ts";
 import { pauses } from "./scenarios/pauses.ts";
 import { restores } from "./scenarios/restores.ts";
 import { store } from "./scenarios/store.ts";
-import { play } from "./stage.ts";
+import { play } from "./sim-shared-log-cluster.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limits = { timeout: 120_000 };

@@ -15,7 +15,7 @@ import { exec, mustExec } from "../../../framework/exec.ts";
 import { Random } from "../../../framework/random.ts";
 import { cleanEnvironment, ServerProcess } from "../../../framework/server-process.ts";
 import { type RequestOf, TestClient } from "../../../framework/test-client.ts";
-import type { PairOptions } from "../pair.ts";
+import type { ComparedServersOptions } from "../compared-servers.ts";
 import { bytes, textOf } from "../requests.ts";
 import { type Op, RoundData } from "./data.ts";
 import { ResumedWatch, type WatchInit } from "./resumed-watch.ts";
@@ -37,7 +37,11 @@ const settings = {
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /** Runs one round for each fault. `count` receives the name of everything that was compared. */
-export async function runThresholds(seed: number, options: PairOptions, count: (what: string) => void) {
+export async function runThresholds(
+  seed: number,
+  options: ComparedServersOptions,
+  count: (what: string) => void,
+) {
   const { dir, etclite: binary } = options;
   const env = cleanEnvironment();
   const etcd = await ServerProcess.ready({
@@ -71,7 +75,7 @@ class ThresholdRun {
   readonly #random: Random;
   readonly #etcd: TestClient;
   readonly #cluster: Cluster;
-  readonly #options: PairOptions;
+  readonly #options: ComparedServersOptions;
   readonly #count: (what: string) => void;
   #watches: (readonly [etcd: ResumedWatch, etclite: ResumedWatch])[] = [];
   #leader!: ClusterMember;
@@ -81,7 +85,7 @@ class ThresholdRun {
     random: Random,
     etcd: TestClient,
     cluster: Cluster,
-    options: PairOptions,
+    options: ComparedServersOptions,
     count: (what: string) => void,
   ) {
     this.#random = random;

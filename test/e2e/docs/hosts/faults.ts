@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { launchChromium } from "../../browser/chromium.ts";
 import { logIn } from "../../browser/console-page.ts";
+import { type GuideHosts, production, ready } from "./guide-hosts.ts";
 import { installOwnCa, startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
-import { production, ready, type Site } from "./site.ts";
 
 type Step = () => Promise<unknown>;
 
 /** A user without any permission observes the first host, with a password and on a phone. */
-async function observe(site: Site, text: RegExp, inject: Step, remedy: Step): Promise<void> {
+async function observe(site: GuideHosts, text: RegExp, inject: Step, remedy: Step): Promise<void> {
   const [first] = site.hosts as [Host];
   await first.must("etclite ctl user add viewer:word; etclite ctl cert issue viewer");
   const status = "etclite ctl status --cacert viewer/ca.crt --user viewer:word";
@@ -39,15 +39,16 @@ async function observe(site: Site, text: RegExp, inject: Step, remedy: Step): Pr
 }
 
 /** A fault and its remedy on the third of three hosts. */
-const onThird = (text: RegExp, inject: string, remedy: string, flags?: string) => async (site: Site) => {
-  const [, , third] = await site.start(flags);
-  await observe(
-    site,
-    text,
-    () => third.must(inject),
-    () => third.must(remedy),
-  );
-};
+const onThird =
+  (text: RegExp, inject: string, remedy: string, flags?: string) => async (site: GuideHosts) => {
+    const [, , third] = await site.start(flags);
+    await observe(
+      site,
+      text,
+      () => third.must(inject),
+      () => third.must(remedy),
+    );
+  };
 
 const leaveFree = (kib: number) =>
   `fallocate -l $(($(df --output=avail /var/lib | tail -n 1) - ${kib}))KiB /var/lib/filler`;
@@ -57,7 +58,7 @@ const fillWithKeys = "for i in $(seq 40); do head -c 100000 /dev/zero | etclite 
 const restart = "systemctl restart etclite";
 const leadFromThird = "etclite ctl move-leader $(etclite ctl member list | grep node3 | cut -d, -f1)";
 
-export const faults: Record<string, (site: Site) => Promise<void>> = {
+export const faults: Record<string, (site: GuideHosts) => Promise<void>> = {
   "a member is down": onThird(/does not respond/, "systemctl kill etclite", restart),
   "two members are cut off from each other": onThird(
     /cannot reach node2/,

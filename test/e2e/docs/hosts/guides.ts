@@ -4,8 +4,8 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
+import { type GuideHosts, production, ready } from "./guide-hosts.ts";
 import { configFile, type Host } from "./host.ts";
-import { production, ready, type Site } from "./site.ts";
 
 export const witness = new CodeBlocks("docs/operations/witness.md");
 const onShare = (text: string) => text.replace("s3://my-bucket", "/mnt");
@@ -16,7 +16,7 @@ const copy = (from: Host, to: Host, name: string) =>
   cpSync(join(from.home, name), join(to.home, name), { recursive: true });
 const restart = "systemctl stop etclite; systemctl start --no-block etclite";
 
-export async function startPair(site: Site): Promise<[Host, Host, Host]> {
+export async function startPair(site: GuideHosts): Promise<[Host, Host, Host]> {
   const [hub, first, second] = [await site.host(9), await site.host(1), await site.host(2)];
   site.hosts.push(first, second);
   await hub.must(witness.take("etclite init hub", "ctl cert issue site-7"));
@@ -26,7 +26,7 @@ export async function startPair(site: Site): Promise<[Host, Host, Host]> {
   return [first, second, hub];
 }
 
-export async function installOwnCa(site: Site): Promise<void> {
+export async function installOwnCa(site: GuideHosts): Promise<void> {
   const [first] = site.hosts as [Host];
   await first.must(production.take("openssl req -x509"));
   for (const [at, host] of site.hosts.entries()) {
@@ -35,7 +35,7 @@ export async function installOwnCa(site: Site): Promise<void> {
   }
 }
 
-export const guides: Record<string, (site: Site) => Promise<void>> = {
+export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
   async "three hosts, an application, a backup, a replaced host and a restore"(site) {
     const [first, , third] = await site.start();
     await first.must(production.take("ctl cert issue app"));

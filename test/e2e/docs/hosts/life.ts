@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
-import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../../compat/kubernetes/world.ts";
+import { type ApiServer, ControlPlanes, kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";
+import { type GuideHosts, ready } from "./guide-hosts.ts";
 import type { Host } from "./host.ts";
-import { ready, type Site } from "./site.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 const backup = "/mnt/backup";
@@ -17,13 +17,13 @@ class KubeWriter {
   /** The revision of each acknowledged object, by name. */
   readonly acknowledged = new Map<string, number>();
   readonly failures: string[] = [];
-  readonly #world: KubeWorld;
+  readonly #world: ControlPlanes;
   readonly #files: string;
   #api: ApiServer | undefined;
   #writing: Promise<void> | undefined;
   #count = 0;
 
-  constructor(world: KubeWorld) {
+  constructor(world: ControlPlanes) {
     this.#world = world;
     this.#files = world.createDir("etcd-client");
   }
@@ -112,8 +112,11 @@ export interface LifeOptions {
   readonly kubernetesDir: string | undefined;
 }
 
-export async function wholeLife(site: Site, { dir, binary, kubernetesDir }: LifeOptions): Promise<void> {
-  const world = await KubeWorld.create(dir, binary, await kubeBinaries(kubernetesDir));
+export async function wholeLife(
+  site: GuideHosts,
+  { dir, binary, kubernetesDir }: LifeOptions,
+): Promise<void> {
+  const world = await ControlPlanes.create(dir, binary, await kubeBinaries(kubernetesDir));
   const operator = await site.host(8);
   let first = await site.host(1);
   let second = await site.host(2);

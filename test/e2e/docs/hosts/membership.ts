@@ -1,9 +1,9 @@
 /** Adds, replaces, moves and removes hosts, and rebuilds a cluster, with the commands of "Routine operations". */
 import assert from "node:assert/strict";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
+import { type GuideHosts, ready } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
-import { ready, type Site } from "./site.ts";
 
 const tokenOf = (host: Host) => host.must("etclite utl join-token");
 const readKey = async (host: Host, key: string) =>
@@ -37,7 +37,7 @@ async function requireRefusal(host: Host, script: string, message: RegExp, input
   assert.equal(status, 1);
 }
 
-export const membership: Record<string, (site: Site) => Promise<void>> = {
+export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
   async "one host grows to three with its first token, and no lost disk starts a second cluster"(site) {
     const [first, second, third] = [await site.host(1), await site.host(2), await site.host(3)];
     const token = await first.must("etclite init node1=10.0.0.1 --backup-to /mnt/backup --start");

@@ -6,9 +6,9 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
+import { type GuideHosts, production, ready } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
-import { production, ready, type Site } from "./site.ts";
 
 const tls = new CodeBlocks("docs/operations/tls.md");
 const [rotate, issue, finish, evict] = [
@@ -38,7 +38,7 @@ async function requireLockedOut(thief: Host, member: Host): Promise<void> {
   assert.equal(await member.must(`${local} get planted`), "");
 }
 
-export const rotation: Record<string, (site: Site) => Promise<void>> = {
+export const rotation: Record<string, (site: GuideHosts) => Promise<void>> = {
   async "two rotations fail no request, and a running client keeps its lease"(site) {
     const [first, second, third] = await site.start();
     await first.must(

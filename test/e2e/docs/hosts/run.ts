@@ -1,17 +1,17 @@
 /** `npm run suite -- hosts`: follows the guides for several hosts in separate namespaces, and injects faults there. Needs root. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { kubeBinaries } from "../../../compat/kubernetes/world.ts";
+import { kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";
 import { Report } from "../../../framework/report.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { tool } from "../../../framework/tools.ts";
 import { faults } from "./faults.ts";
+import { GuideHosts, production } from "./guide-hosts.ts";
 import { guides, witness } from "./guides.ts";
 import { prepareHosts } from "./host.ts";
 import { wholeLife } from "./life.ts";
 import { membership } from "./membership.ts";
 import { rotation } from "./rotation.ts";
-import { production, Site } from "./site.ts";
 
 const { options, binary, dir } = setUpSuite(
   "hosts",
@@ -52,12 +52,12 @@ await prepareHosts(dir, binary);
 const report = new Report({ filter });
 for (const [group, checks] of Object.entries({ guide: guides, membership, rotation, fault: faults })) {
   for (const [name, check] of Object.entries(checks)) {
-    await using site = new Site(dir);
+    await using site = new GuideHosts(dir);
     await report.check(`${group}: ${name}`, () => check(site), 300_000);
   }
 }
 {
-  await using site = new Site(dir);
+  await using site = new GuideHosts(dir);
   await report.check(life, () => wholeLife(site, { dir, binary, kubernetesDir }), 900_000);
 }
 if (options.only === "") {

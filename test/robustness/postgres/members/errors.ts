@@ -10,7 +10,7 @@ import { freePort } from "../../../framework/ports.ts";
 import { owner, postgresUrl } from "../../../framework/postgres.ts";
 import { withTimeout } from "../../../framework/report.ts";
 import { isHealthy, outcomeOf } from "./client.ts";
-import { type Check, partOf, type Scene } from "./scene.ts";
+import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 /** The hash of each file below `dir`, or undefined if it does not exist. */
 function filesIn(dir: string): string[] | undefined {
@@ -23,7 +23,7 @@ function filesIn(dir: string): string[] | undefined {
 }
 
 /** All schemas, tables and rows of the database. */
-const contentsOf = ({ database }: Scene) =>
+const contentsOf = ({ database }: SharedLogCluster) =>
   database.primary.sql(`
     SELECT nspname, tablename, md5(query_to_xml('TABLE ' || quote_ident(nspname) || '.' || quote_ident(tablename), true, false, '')::text)
     FROM pg_namespace LEFT JOIN pg_tables ON schemaname = nspname
@@ -31,7 +31,7 @@ const contentsOf = ({ database }: Scene) =>
 
 /** Starts `member`, by default one without data, and asserts that it exits with `expected` as its last message. */
 async function assertRejected(
-  scene: Scene,
+  scene: SharedLogCluster,
   expected: RegExp,
   settings: Settings = {},
   member?: ClusterMember,
@@ -52,14 +52,14 @@ async function assertRejected(
 }
 
 /** Returns the scene's member, stopped after it has written a key. */
-async function stoppedMember(scene: Scene): Promise<ClusterMember> {
+async function stoppedMember(scene: SharedLogCluster): Promise<ClusterMember> {
   const [member] = await scene.roles();
   await member.client.put("key", "1");
   await member.server!.stop();
   return member;
 }
 
-async function assertStillWorks(scene: Scene, member: ClusterMember): Promise<void> {
+async function assertStillWorks(scene: SharedLogCluster, member: ClusterMember): Promise<void> {
   await scene.start(member);
   assert.deepEqual(await scene.agreedKeys(), { key: "1" });
 }

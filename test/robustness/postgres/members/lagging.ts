@@ -7,7 +7,13 @@ import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { retried, Watch } from "./client.ts";
-import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
+import {
+  type Check,
+  jumpedRevision,
+  partOf,
+  quarantinesOf,
+  type SharedLogCluster,
+} from "./shared-log-cluster.ts";
 
 const lostKeys = Array.from({ length: 200 }, (_, n) => `lost${n}`);
 
@@ -18,7 +24,7 @@ interface Seen {
 }
 
 /** Writes `kept`, stops replication, and writes `lostKeys`. */
-async function writeUnreplicated(scene: Scene, member: ClusterMember): Promise<Seen> {
+async function writeUnreplicated(scene: SharedLogCluster, member: ClusterMember): Promise<Seen> {
   await member.client.put("kept", "1");
   await scene.database.stopReplication();
   for (const key of lostKeys) await member.client.put(key, "1");
@@ -26,7 +32,12 @@ async function writeUnreplicated(scene: Scene, member: ClusterMember): Promise<S
 }
 
 /** Asserts that the cluster has moved past what a client has `seen` at `member`, and that only `keys` remain. */
-async function assertRecovered(scene: Scene, member: ClusterMember, seen: Seen, keys: object): Promise<void> {
+async function assertRecovered(
+  scene: SharedLogCluster,
+  member: ClusterMember,
+  seen: Seen,
+  keys: object,
+): Promise<void> {
   await eventually(
     "the revision jumps",
     async () => (await retried(() => member.client.status())).revision > jumpedRevision,
@@ -50,7 +61,7 @@ async function assertRecovered(scene: Scene, member: ClusterMember, seen: Seen, 
  * Pauses the only member, fails over, and lets a new member claim the shorter log and write to it. The lost term is higher
  * than that claim, so the term must be raised on purpose.
  */
-async function diverge(scene: Scene) {
+async function diverge(scene: SharedLogCluster) {
   const [member] = await scene.roles();
   const { raftTerm: replicatedTerm } = await writeUnreplicated(scene, member);
   // Each start claims the log, which raises the term by up to 2^24.

@@ -8,12 +8,16 @@ import { GrpcError } from "../../../framework/grpc-client.ts";
 import { httpPost } from "../../../framework/http.ts";
 import { postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
 import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
-import { type Check, partOf, type Scene } from "./scene.ts";
+import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const awaitsStandby = "wait_event = 'SyncRep'";
 
 /** Takes the database away for 13 s with `begin` and `end`, while a client renews a lease of 3 s at each member. */
-async function leasesSurvive(scene: Scene, begin: () => unknown, end: () => unknown): Promise<void> {
+async function leasesSurvive(
+  scene: SharedLogCluster,
+  begin: () => unknown,
+  end: () => unknown,
+): Promise<void> {
   const members = scene.cluster.members;
   const watch = await Watch.open(members[0]!);
   let isRenewing = true;
@@ -155,7 +159,7 @@ const readOnly: Check = {
 };
 
 /** Fails over twice, so that the members need each of their hosts again. */
-async function followFailovers(scene: Scene): Promise<void> {
+async function followFailovers(scene: SharedLogCluster): Promise<void> {
   const [leader, follower] = await scene.roles();
   const watch = await Watch.open(follower);
   await leader.client.put("key0", "1");

@@ -5,7 +5,7 @@ import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
-import { type Check, partOf, type Scene } from "./scene.ts";
+import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const cutFromEachOther: Check = {
   name: "members that are cut from each other keep their leader, and the follower reads and watches",
@@ -54,7 +54,11 @@ const unreachableNewcomer: Check = {
 };
 
 /** Cuts `member` from the database while a write to it is in flight, and heals the cut after `other` has written. */
-async function cutFromLog(scene: Scene, member: ClusterMember, other: ClusterMember): Promise<void> {
+async function cutFromLog(
+  scene: SharedLogCluster,
+  member: ClusterMember,
+  other: ClusterMember,
+): Promise<void> {
   await member.client.put("key", "old");
   const [strict, patient] = [await Watch.open(member, { requiresLeader: true }), await Watch.open(member)];
   const links = scene.database.linksOf(member.name);

@@ -6,7 +6,7 @@ import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { retried, sleep } from "./client.ts";
-import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
+import { type Check, partOf, quarantinesOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const leaderKilled: Check = {
   name: "writes resume within 3 s of a kill of the leader",
@@ -121,7 +121,7 @@ const rollingRestart: Check = {
 };
 
 /** Changes the database file of a stopped member, and asserts that the member then serves the right data. */
-async function corruptCache(scene: Scene, corrupt: (file: Buffer) => void): Promise<void> {
+async function corruptCache(scene: SharedLogCluster, corrupt: (file: Buffer) => void): Promise<void> {
   const [member] = await scene.roles();
   const written = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`key${n}`, `<value ${n}>`]));
   for (const [key, value] of Object.entries(written)) await member.client.put(key, value);

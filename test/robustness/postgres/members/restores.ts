@@ -5,9 +5,15 @@ import { mustExec } from "../../../framework/exec.ts";
 import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
 import { runRestoreStep } from "../../../framework/restore-procedure.ts";
 import { outcomeOf, retried, Watch } from "./client.ts";
-import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
+import {
+  type Check,
+  jumpedRevision,
+  partOf,
+  quarantinesOf,
+  type SharedLogCluster,
+} from "./shared-log-cluster.ts";
 
-const step = ({ database, cluster, dir }: Scene, name: Parameters<typeof runRestoreStep>[0]) =>
+const step = ({ database, cluster, dir }: SharedLogCluster, name: Parameters<typeof runRestoreStep>[0]) =>
   runRestoreStep(name, {
     server: database.primary,
     schema: "etclite",
@@ -24,23 +30,23 @@ const reloadRows = forEachTable(
 
 /** Each way takes a backup, and resolves to the function that restores it. */
 const ways = {
-  async pg_restore(scene: Scene) {
+  async pg_restore(scene: SharedLogCluster) {
     await step(scene, "pg_dump");
     return () => step(scene, "pg_restore");
   },
-  async "a reload into the same tables"({ database: { primary } }: Scene) {
+  async "a reload into the same tables"({ database: { primary } }: SharedLogCluster) {
     await primary.sql(copyRows);
     return () => primary.sql(reloadRows);
   },
-  async "point-in-time recovery"(scene: Scene) {
+  async "point-in-time recovery"(scene: SharedLogCluster) {
     const recover = await scene.database.primary.backUp();
     return () => recover();
   },
-  async "a recovery that shows only a new timeline"(scene: Scene) {
+  async "a recovery that shows only a new timeline"(scene: SharedLogCluster) {
     const recover = await scene.database.primary.backUp();
     return () => recover("hidden target");
   },
-  async "a disk snapshot and mark-restored"(scene: Scene) {
+  async "a disk snapshot and mark-restored"(scene: SharedLogCluster) {
     const recover = await scene.database.primary.backUp();
     return () => recover("no recovery").then(() => step(scene, "utl mark-restored"));
   },
@@ -52,7 +58,10 @@ async function writeLost(member: ClusterMember) {
 }
 
 /** Asserts that the members serve the backup, and that a client that has `seen` more cannot overlook the restore. */
-async function assertRestored(scene: Scene, seen: { revision: number; raftTerm: number }): Promise<void> {
+async function assertRestored(
+  scene: SharedLogCluster,
+  seen: { revision: number; raftTerm: number },
+): Promise<void> {
   const members = scene.cluster.members.filter(({ isUp }) => isUp);
   const isCurrent = async ({ client }: ClusterMember) =>
     (await retried(() => client.status())).revision > seen.revision;
@@ -146,7 +155,7 @@ const slowRestore: Check = {
 };
 
 /** Events that lose nothing. `agreedKeys` fails if the revision has jumped. */
-const harmless: Record<string, (scene: Scene, member: ClusterMember) => Promise<unknown>> = {
+const harmless: Record<string, (scene: SharedLogCluster, member: ClusterMember) => Promise<unknown>> = {
   "a synchronous failover": (scene) => scene.database.failOver(),
   async "a synchronous failover while the member is stopped"(scene, member) {
     await member.server!.stop();

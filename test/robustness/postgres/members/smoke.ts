@@ -1,7 +1,7 @@
 /** A short check of two members, without bounds on timing. */
 import assert from "node:assert/strict";
 import { retried, Watch } from "./client.ts";
-import { partOf } from "./scene.ts";
+import { partOf } from "./shared-log-cluster.ts";
 
 export const smoke = partOf([
   {

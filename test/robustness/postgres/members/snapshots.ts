@@ -8,7 +8,7 @@ import { postgresUrl } from "../../../framework/postgres.ts";
 import { PostgresLink } from "../../../framework/postgres-link.ts";
 import { openStore } from "../stores.ts";
 import { retried } from "./client.ts";
-import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
+import { type Check, partOf, quarantinesOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const MiB = 1024 * 1024;
 const awaitsLock = "wait_event = 'advisory'";
@@ -18,12 +18,12 @@ const snapshotCount = "SELECT count(*) FROM etclite.snapshot";
 
 /** Overwrites four keys with values of 1 MiB and compacts, so that the log grows and the data does not. */
 class Filler {
-  readonly #scene: Scene;
+  readonly #scene: SharedLogCluster;
   readonly #member: ClusterMember;
   readonly #written: Record<string, string> = {};
   writtenMiB = 0;
 
-  constructor(scene: Scene, member: ClusterMember) {
+  constructor(scene: SharedLogCluster, member: ClusterMember) {
     this.#scene = scene;
     this.#member = member;
   }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { Part } from "../part.ts";
 import { fill, type State, stateOf, withoutHistory, write } from "./data.ts";
-import { type Log, runChecks, type Site } from "./site.ts";
+import { type Log, type MigrationServers, runChecks } from "./migration-servers.ts";
 
 const jumpRevisions = 1_000_000_000;
 
@@ -17,10 +17,10 @@ interface Chain {
 class Backup {
   readonly flags: readonly string[];
   readonly from: string;
-  readonly #site: Site;
+  readonly #site: MigrationServers;
   #restores = 0;
 
-  constructor(site: Site, name = "backup") {
+  constructor(site: MigrationServers, name = "backup") {
     this.#site = site;
     this.flags = [`--backup-to=${site.path(name)}`, "--backup-delay=1s"];
     this.from = `--from=${site.path(name)}`;
@@ -51,7 +51,7 @@ class Backup {
 
 const exactly = ({ revision }: State) => [`--to-revision=${revision}`, "--keep-revisions"];
 
-async function acrossMembers(site: Site): Promise<void> {
+async function acrossMembers(site: MigrationServers): Promise<void> {
   const backup = new Backup(site);
   const flags = [...site.newLog().flags, ...backup.flags];
   const first = await site.start("first", flags);
@@ -84,7 +84,7 @@ async function acrossMembers(site: Site): Promise<void> {
 }
 
 /** Runs a member that writes, and then removes its entries from the log, as a failover to a lagging replica would. */
-async function loseWrites(site: Site, { schema, flags }: Log, backup: Backup): Promise<State> {
+async function loseWrites(site: MigrationServers, { schema, flags }: Log, backup: Backup): Promise<State> {
   const [end] = await site.postgres.sql<{ max: string }>(`SELECT max(last_index) FROM ${schema}.log`);
   const member = await site.start("member", [...flags, ...backup.flags]);
   await backup.reaches(await stateOf(member));
@@ -96,7 +96,7 @@ async function loseWrites(site: Site, { schema, flags }: Log, backup: Backup): P
 }
 
 /** Loses writes that were backed up to `lostTo`, lets the member recover with a revision jump, and writes again. */
-async function jump(site: Site, backup: Backup, lostTo: Backup) {
+async function jump(site: MigrationServers, backup: Backup, lostTo: Backup) {
   const log = site.newLog();
   const start = () => site.start("member", [...log.flags, ...backup.flags]);
   const first = await start();
@@ -115,7 +115,7 @@ async function jump(site: Site, backup: Backup, lostTo: Backup) {
   return { before, lost, jumped, file, after };
 }
 
-async function throughJump(site: Site): Promise<void> {
+async function throughJump(site: MigrationServers): Promise<void> {
   const backup = new Backup(site);
   const { before, lost, jumped, file, after } = await jump(site, backup, new Backup(site, "elsewhere"));
   assert.deepEqual(
@@ -134,7 +134,7 @@ async function throughJump(site: Site): Promise<void> {
   assert.equal((await stateOf(await site.start("bumped", log.flags))).revision, jumped.revision + 10);
 }
 
-async function keepsLostWrites(site: Site): Promise<void> {
+async function keepsLostWrites(site: MigrationServers): Promise<void> {
   const backup = new Backup(site);
   const { lost, after } = await jump(site, backup, backup);
   await site.utlFails(/2 separate histories/, "restore", backup.from, ...site.newLog().flags);

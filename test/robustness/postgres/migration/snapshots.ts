@@ -6,9 +6,9 @@ import { mustExec } from "../../../framework/exec.ts";
 import { etcdDir } from "../../../framework/tools.ts";
 import type { PartContext } from "../part.ts";
 import { asRoot, fill, memberNames, stateOf, withoutHistory, write } from "./data.ts";
-import { type Log, runChecks, type Site } from "./site.ts";
+import { type Log, type MigrationServers, runChecks } from "./migration-servers.ts";
 
-async function fromEtcdAndBack(site: Site, tools: string): Promise<void> {
+async function fromEtcdAndBack(site: MigrationServers, tools: string): Promise<void> {
   const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => join(tools, name));
   const source = await site.start("suite", [], etcd);
   await fill(source);
@@ -48,7 +48,7 @@ async function fromEtcdAndBack(site: Site, tools: string): Promise<void> {
 }
 
 /** Returns a snapshot of a Raft member, and its state. */
-async function raftSnapshot(site: Site) {
+async function raftSnapshot(site: MigrationServers) {
   const source = await site.start("suite");
   await fill(source);
   const saved = { file: await site.save(source), state: await stateOf(source) };
@@ -56,7 +56,7 @@ async function raftSnapshot(site: Site) {
   return saved;
 }
 
-async function bumpsRevision(site: Site): Promise<void> {
+async function bumpsRevision(site: MigrationServers): Promise<void> {
   const { file, state } = await raftSnapshot(site);
   const log = site.newLog();
   const config = site.path("etclite.yaml");
@@ -74,7 +74,7 @@ async function bumpsRevision(site: Site): Promise<void> {
   assert.deepEqual([bumped.revision, bumped.compactRevision], [state.revision + 1000, state.revision + 1000]);
 }
 
-async function changesNothingOnError(site: Site): Promise<void> {
+async function changesNothingOnError(site: MigrationServers): Promise<void> {
   const { file, state } = await raftSnapshot(site);
   const log = site.newLog();
   const fails = (expected: RegExp, ...args: string[]) =>
@@ -105,7 +105,7 @@ async function changesNothingOnError(site: Site): Promise<void> {
   assert.deepEqual(await stateOf(await site.start("member", log.flags)), state);
 }
 
-const tablesOf = ({ postgres }: Site, { schema }: Log) =>
+const tablesOf = ({ postgres }: MigrationServers, { schema }: Log) =>
   Promise.all(
     ["cluster", "log", "snapshot", "part"].map((table) =>
       postgres.sql(`SELECT md5(t::text) FROM ${schema}.${table} t ORDER BY 1`),
@@ -113,7 +113,7 @@ const tablesOf = ({ postgres }: Site, { schema }: Log) =>
   );
 
 /** Leaves the cache of "second", a stopped member of a log that has another member. */
-async function stoppedCache(site: Site) {
+async function stoppedCache(site: MigrationServers) {
   const log = site.newLog();
   await site.utl("snapshot", "restore", (await raftSnapshot(site)).file, ...log.flags);
   const [first, second] = [await site.start("first", log.flags), await site.start("second", log.flags)];
@@ -123,7 +123,7 @@ async function stoppedCache(site: Site) {
   return { log, first, state };
 }
 
-async function forcesNewCluster(site: Site): Promise<void> {
+async function forcesNewCluster(site: MigrationServers): Promise<void> {
   const { log, first, state } = await stoppedCache(site);
   await assert.rejects(site.start("second"), /is the cache of a shared log/);
   const forced = await site.start("second", ["--force-new-cluster"]);
@@ -140,7 +140,7 @@ async function forcesNewCluster(site: Site): Promise<void> {
   assert.deepEqual(await stateOf(await site.start("second")), after);
 }
 
-async function toolsOnCache(site: Site): Promise<void> {
+async function toolsOnCache(site: MigrationServers): Promise<void> {
   const { log, state } = await stoppedCache(site);
   const dir = site.dataDir("second");
   const flag = `--data-dir=${dir}`;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Tables } from "../../../framework/memory-log-store.ts";
 import type { SimMember } from "../../world/sim-member.ts";
-import { type Scenario, type Stage, smallLog } from "../stage.ts";
+import { type Scenario, type SimSharedLogCluster, smallLog } from "../sim-shared-log-cluster.ts";
 
 const flipped = <T extends { readonly data: Uint8Array }>(row: T): T => ({
   ...row,
@@ -30,7 +30,7 @@ const faults: Record<string, [boolean, (tables: Tables) => Partial<Tables>]> = {
   ],
 };
 
-async function joins(stage: Stage, limitMs: number): Promise<void> {
+async function joins(stage: SimSharedLogCluster, limitMs: number): Promise<void> {
   const member: SimMember = stage.add();
   await stage.until("the new member serves", () => member.isServing, limitMs);
   assert.equal(await stage.client.get(member, "k"), "last");

@@ -5,7 +5,7 @@ import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
 import { healthyNetwork } from "../../world/network.ts";
 import { bugs } from "../bugs.ts";
-import type { Scenario } from "../stage.ts";
+import type { Scenario } from "../sim-shared-log-cluster.ts";
 
 /** A constant latency keeps the messages in order, as a TCP connection does. */
 const withLatency = (ms: number) => ({ ...healthyNetwork, minMs: ms, maxMs: ms });

@@ -4,9 +4,9 @@ import { jumpRevisions } from "../../check/truth.ts";
 import { bytesOf } from "../../clients/workload.ts";
 import type { SimMember } from "../../world/sim-member.ts";
 import { bugs } from "../bugs.ts";
-import { type Scenario, type Stage, smallLog } from "../stage.ts";
+import { type Scenario, type SimSharedLogCluster, smallLog } from "../sim-shared-log-cluster.ts";
 
-async function countKeys({ client }: Stage, member: SimMember): Promise<number> {
+async function countKeys({ client }: SimSharedLogCluster, member: SimMember): Promise<number> {
   return Number((await client.call(member, "range", { key: bytesOf("k"), rangeEnd: bytesOf("l") })).count);
 }
 
@@ -14,7 +14,7 @@ async function countKeys({ client }: Stage, member: SimMember): Promise<number> 
  * `ahead` acknowledges a write after `lostClaims` further terms, and is paused. The store loses that write, and a new member
  * continues the log without it. Returns that member, and the header of the lost write.
  */
-async function fork(stage: Stage, ahead: SimMember, lostClaims: number) {
+async function fork(stage: SimSharedLogCluster, ahead: SimMember, lostClaims: number) {
   const { client, database } = stage;
   await client.put(ahead, "kept", "v");
   const { version } = database;
@@ -30,7 +30,11 @@ async function fork(stage: Stage, ahead: SimMember, lostClaims: number) {
 }
 
 /** Waits until `member` has rebuilt its data, and checks that clients cannot overlook the loss of `lost`. */
-async function assertRebuilt(stage: Stage, member: SimMember, lost: { revision: bigint; raftTerm: bigint }) {
+async function assertRebuilt(
+  stage: SimSharedLogCluster,
+  member: SimMember,
+  lost: { revision: bigint; raftTerm: bigint },
+) {
   const { client, check } = stage;
   await stage.until("a rebuild", () => check.counts.rebuilds > 0);
   await stage.serving(member);
@@ -44,7 +48,7 @@ async function assertRebuilt(stage: Stage, member: SimMember, lost: { revision: 
 
 /** Fails over to `version` just before the leader's next statement of that name. Then only the store is left. */
 async function failOverBefore(
-  stage: Stage,
+  stage: SimSharedLogCluster,
   leader: SimMember,
   name: "publish" | "trim",
   version: () => number,

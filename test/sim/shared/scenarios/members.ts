@@ -1,7 +1,7 @@
 /** Members that join, leave and replace each other. */
 import assert from "node:assert/strict";
 import { bugs } from "../bugs.ts";
-import { type Scenario, smallLog } from "../stage.ts";
+import { type Scenario, smallLog } from "../sim-shared-log-cluster.ts";
 
 export const members: readonly Scenario[] = [
   {

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { errors } from "../../../../src/codec/errors/table.ts";
 import { bytesOf } from "../../clients/workload.ts";
 import type { SimMember } from "../../world/sim-member.ts";
-import type { Scenario, Stage } from "../stage.ts";
+import type { Scenario, SimSharedLogCluster } from "../sim-shared-log-cluster.ts";
 
-type Interruption = (stage: Stage, ms: number) => void;
+type Interruption = (stage: SimSharedLogCluster, ms: number) => void;
 
 const interruptions: Record<string, Interruption> = {
   pauses: ({ database }, ms) => database.pause(ms),
@@ -20,7 +20,7 @@ const interruptions: Record<string, Interruption> = {
 };
 
 /** Sends five puts a second to each member, as a client that requires a leader. Each must be applied exactly once. */
-async function writeThrough(stage: Stage, ms: number): Promise<void> {
+async function writeThrough(stage: SimSharedLogCluster, ms: number): Promise<void> {
   const { client, cluster } = stage;
   client.network.timeoutMs = 10_000;
   const { header } = await client.call(cluster.running[0]!, "status", {});
@@ -46,7 +46,7 @@ const ridesOut = (size: number, [what, interrupt]: [string, Interruption]): Scen
 });
 
 /** `member` cannot reach the store. Within `limitMs` its pending calls must fail, and later ones at once. */
-async function failsFast(stage: Stage, member: SimMember, limitMs: number): Promise<void> {
+async function failsFast(stage: SimSharedLogCluster, member: SimMember, limitMs: number): Promise<void> {
   const { client } = stage;
   client.network.timeoutMs = 10_000;
   const watched = stage.watch(member);

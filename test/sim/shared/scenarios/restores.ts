@@ -2,23 +2,27 @@
 import assert from "node:assert/strict";
 import type { SimMember } from "../../world/sim-member.ts";
 import { bugs } from "../bugs.ts";
-import type { Scenario, Stage } from "../stage.ts";
+import type { Scenario, SimSharedLogCluster } from "../sim-shared-log-cluster.ts";
 
 /** Writes `kept`, and returns the version of the store that a backup would hold. */
-async function backUp({ client, database }: Stage, member: SimMember): Promise<number> {
+async function backUp({ client, database }: SimSharedLogCluster, member: SimMember): Promise<number> {
   await client.put(member, "kept", "v");
   return database.version;
 }
 
 /** Writes `lost`, and returns the header of the response once the members have stored the write. */
-async function writeLost(stage: Stage, member: SimMember) {
+async function writeLost(stage: SimSharedLogCluster, member: SimMember) {
   const { header } = await stage.client.put(member, "lost", "v");
   await stage.run(200);
   return header!;
 }
 
 /** Asserts that `member` serves the backup, and that a client that has seen `lost` cannot overlook the restore. */
-async function assertRestored(stage: Stage, member: SimMember, lost: { revision: bigint; raftTerm: bigint }) {
+async function assertRestored(
+  stage: SimSharedLogCluster,
+  member: SimMember,
+  lost: { revision: bigint; raftTerm: bigint },
+) {
   const { client } = stage;
   assert.deepEqual(
     [await client.get(member, "kept"), await client.get(member, "lost")],

@@ -3,12 +3,16 @@ import assert from "node:assert/strict";
 import { bytesOf } from "../../clients/workload.ts";
 import type { SimMember } from "../../world/sim-member.ts";
 import { bugs } from "../bugs.ts";
-import { type Scenario, type Stage, smallLog } from "../stage.ts";
+import { type Scenario, type SimSharedLogCluster, smallLog } from "../sim-shared-log-cluster.ts";
 
 const notDurable = /durable: m\d applies entry \d+, which the log does not have/;
 
 /** `interrupt` ends the wait for the standby, and leaves the row visible on the primary. */
-async function loseUnreplicatedRow(stage: Stage, leader: SimMember, interrupt: () => void): Promise<void> {
+async function loseUnreplicatedRow(
+  stage: SimSharedLogCluster,
+  leader: SimMember,
+  interrupt: () => void,
+): Promise<void> {
   const { client, cluster, database } = stage;
   database.setStandbyAway(true);
   const outcome = stage.startPut(leader, "k");

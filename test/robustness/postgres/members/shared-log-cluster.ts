@@ -15,16 +15,16 @@ export interface Check extends SharedDatabaseOptions {
   readonly name: string;
   /** The number of members at the start. */
   readonly size: number;
-  /** Whether peer traffic passes through `Scene.network`. */
+  /** Whether peer traffic passes through `SharedLogCluster.network`. */
   readonly hasNetwork?: boolean;
-  run(scene: Scene): Promise<void>;
+  run(scene: SharedLogCluster): Promise<void>;
 }
 
 const checkTimeoutMs = 300_000;
 /** Only the recovery from lost writes takes the revision this high. */
 export const jumpedRevision = 1_000_000_000;
 
-export class Scene {
+export class SharedLogCluster {
   readonly database: SharedDatabase;
   readonly cluster: Cluster;
   readonly network: PeerNetwork;
@@ -131,7 +131,11 @@ async function runCheck(check: Check, binary: string, dir: string): Promise<void
       ...(check.hasNetwork && { network }),
       settingsFor: (name) => database.settingsFor(name),
     });
-    await withTimeout(check.run(new Scene(database, cluster, network, dir)), checkTimeoutMs, "the check");
+    await withTimeout(
+      check.run(new SharedLogCluster(database, cluster, network, dir)),
+      checkTimeoutMs,
+      "the check",
+    );
     for (const { name, server } of cluster.members) {
       // A member that has exited by itself would otherwise just be left out of `agreedKeys`.
       assert.ok(!server?.exit?.status, `${name} has exited with status ${server?.exit?.status}`);

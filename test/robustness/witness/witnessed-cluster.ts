@@ -11,7 +11,7 @@ import { type TestWitness, untilRedundant, witnessMetric } from "./test-witness.
 /** The members take turns, so this is also the resolution of the measured pauses. */
 const writeIntervalMs = 50;
 
-export class Pair {
+export class WitnessedCluster {
   readonly cluster: Cluster;
   readonly network: PeerNetwork;
   readonly witness: TestWitness;
@@ -34,14 +34,14 @@ export class Pair {
     dir: string,
     witness: TestWitness,
     settings: Settings = {},
-  ): Promise<Pair> {
+  ): Promise<WitnessedCluster> {
     const network = new PeerNetwork();
     const settingsFor = async (name: string) => ({
       "initial-cluster-state": "auto",
       ...(await witness.options.settingsFor(name)),
       ...settings,
     });
-    const pair = new Pair(
+    const pair = new WitnessedCluster(
       binary,
       await Cluster.start({ binary, dir, network, ...witness.options, settingsFor }),
       network,

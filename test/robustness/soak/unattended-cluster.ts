@@ -16,7 +16,7 @@ const statusMs = 2_000;
 /** A subnet of 10.0.0.0/8 that the test host is not expected to be in. */
 const network = "10.213.7";
 
-export class World {
+export class UnattendedCluster {
   readonly hosts: Host[] = [];
   readonly certificates: Certificates;
   /** The cluster's backup target. */
@@ -33,7 +33,7 @@ export class World {
     this.certificates = certificates;
   }
 
-  static async create(binary: string, dir: string, diskBytes: number): Promise<World> {
+  static async create(binary: string, dir: string, diskBytes: number): Promise<UnattendedCluster> {
     const bridge = `acc${process.pid % 10_000}`;
     await ip("link", "add", bridge, "type", "bridge");
     await ip("link", "set", bridge, "up");
@@ -41,7 +41,7 @@ export class World {
     const certificates = await Certificates.create(
       Array.from({ length: 60 }, (_, at) => `${network}.${at + 10}`),
     );
-    const world = new World(dir, bridge, certificates);
+    const world = new UnattendedCluster(dir, bridge, certificates);
     writeFileSync(world.passwordFile, password, { mode: 0o600 });
     for (let number = 1; number <= size; number++) {
       const name = `n${number}`;

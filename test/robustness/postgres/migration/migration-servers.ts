@@ -15,7 +15,7 @@ export interface Log {
   readonly flags: readonly string[];
 }
 
-export class Site {
+export class MigrationServers {
   readonly postgres: PostgresServer;
   readonly #binary: string;
   readonly #dir: string;
@@ -94,12 +94,16 @@ export class Site {
 /** Runs each check on its own site. They share one PostgreSQL server, which requires TLS and a password. */
 export async function runChecks(
   { report, binary, dir }: PartContext,
-  checks: Readonly<Record<string, (site: Site) => Promise<void>>>,
+  checks: Readonly<Record<string, (site: MigrationServers) => Promise<void>>>,
 ): Promise<void> {
   const postgres = await PostgresServer.start({ tls: true });
   for (const [at, [name, check]] of Object.entries(checks).entries()) {
     const siteDir = join(dir, String(at));
     await using cluster = await Cluster.create({ dir: siteDir, size: 0 });
-    await report.check(name, () => check(new Site(postgres, binary(), siteDir, cluster)), 300_000);
+    await report.check(
+      name,
+      () => check(new MigrationServers(postgres, binary(), siteDir, cluster)),
+      300_000,
+    );
   }
 }

@@ -16,7 +16,7 @@ export interface Outcome {
 
 export type Two<T> = readonly [etcd: T, etclite: T];
 
-export interface PairOptions {
+export interface ComparedServersOptions {
   readonly etcd: string;
   readonly etclite: string;
   readonly dir: string;
@@ -32,21 +32,21 @@ export const sameIdentityFlags = [
 ];
 const callTimeoutMs = 20_000;
 
-export class Pair {
+export class ComparedServers {
   #servers: Two<ServerProcess>;
   clients: Two<GrpcClient>;
-  readonly #options: PairOptions;
+  readonly #options: ComparedServersOptions;
 
-  private constructor(options: PairOptions, servers: Two<ServerProcess>) {
+  private constructor(options: ComparedServersOptions, servers: Two<ServerProcess>) {
     this.#options = options;
     this.#servers = servers;
     this.clients = connect(servers);
   }
 
-  static async start(options: PairOptions): Promise<Pair> {
+  static async start(options: ComparedServersOptions): Promise<ComparedServers> {
     const etcd = await startOne(options.etcd, join(options.dir, "etcd"));
     const etclite = await startOne(options.etclite, join(options.dir, "etclite"));
-    return new Pair(options, [etcd, etclite]);
+    return new ComparedServers(options, [etcd, etclite]);
   }
 
   /** Restarts both servers on their existing data. */

@@ -32,9 +32,9 @@ export interface Recording {
   readonly inspect: (dir: string) => Promise<Progress>;
 }
 
-export type Scenario = (stage: Stage) => Promise<Recording>;
+export type Scenario = (stage: RecordedServer) => Promise<Recording>;
 
-export interface StageOptions {
+export interface RecordedServerOptions {
   readonly guest: Guest;
   /** The binary for the host. */
   readonly binary: string;
@@ -45,7 +45,7 @@ export interface StageOptions {
   readonly environment: string;
 }
 
-export class Stage {
+export class RecordedServer {
   readonly guest: Guest;
   readonly binary: string;
   readonly dir: string;
@@ -55,7 +55,7 @@ export class Stage {
   readonly url: string;
   readonly #command: string;
 
-  constructor({ guest, binary, dir, random, environment }: StageOptions) {
+  constructor({ guest, binary, dir, random, environment }: RecordedServerOptions) {
     this.guest = guest;
     this.binary = binary;
     this.dir = dir;

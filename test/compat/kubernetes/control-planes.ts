@@ -53,7 +53,7 @@ export interface ApiServer {
   stop(): Promise<void>;
 }
 
-export class World {
+export class ControlPlanes {
   readonly dir: string;
   readonly store: string;
   readonly files: Files;
@@ -90,9 +90,9 @@ export class World {
     store: string,
     binaries: KubeBinaries,
     sharedLog?: PostgresServer,
-  ): Promise<World> {
+  ): Promise<ControlPlanes> {
     const files = await createFiles(join(dir, "pki"));
-    return new World(dir, store, files, binaries, await tool("etcdctl"), sharedLog);
+    return new ControlPlanes(dir, store, files, binaries, await tool("etcdctl"), sharedLog);
   }
 
   /** Creates a unique directory for the next process. */

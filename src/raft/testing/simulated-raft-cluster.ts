@@ -45,7 +45,7 @@ export interface SimulationReport {
 const tickMs = 100;
 const electionTicks = 10;
 
-export class World {
+export class SimulatedRaftCluster {
   readonly #options: SimulationOptions;
   readonly prng: Prng;
   readonly queue = new EventQueue();

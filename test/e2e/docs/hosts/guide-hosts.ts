@@ -8,7 +8,7 @@ import { Host } from "./host.ts";
 export const production = new CodeBlocks("docs/operations/production-deployment.md");
 export const ready = "etclite ctl status --wait 1m";
 
-export class Site {
+export class GuideHosts {
   /** The members' hosts. */
   readonly hosts: Host[] = [];
   readonly #all: Host[] = [];

@@ -18,7 +18,7 @@ import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { Etcd, type EtcdOptions } from "../../../src/embed/npm/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 
-export class Site {
+export class MemberWithBackup {
   readonly dir: string;
   readonly dataDir: string;
   readonly backupTo: string;

@@ -81,13 +81,13 @@ export class Member {
   /** Override the site's settings. */
   settings: Settings = {};
   process: ServerProcess | undefined;
-  readonly #site: Site;
+  readonly #site: ObservedCluster;
   readonly #ports: { clientPort: number; peerPort: number };
   #logOffset = 0;
   /** Paths by the digest of their contents. */
   #precious = new Map<string, string>();
 
-  constructor(site: Site, name: string, clientPort: number, peerPort: number) {
+  constructor(site: ObservedCluster, name: string, clientPort: number, peerPort: number) {
     this.name = name;
     this.dataDir = join(site.disks, name);
     this.configFile = join(site.dir, `${name}.yml`);
@@ -200,7 +200,7 @@ export class Member {
   }
 }
 
-export class Site {
+export class ObservedCluster {
   readonly binary: string;
   readonly dir: string;
   readonly shape: Shape;
@@ -225,8 +225,8 @@ export class Site {
     this.snapshot = join(dir, "snapshot.db");
   }
 
-  static async create(binary: string, dir: string, shape: Shape): Promise<Site> {
-    const site = new Site(binary, dir, shape);
+  static async create(binary: string, dir: string, shape: Shape): Promise<ObservedCluster> {
+    const site = new ObservedCluster(binary, dir, shape);
     const create = async (name: string) => new Member(site, name, await freePort(), await freePort());
     for (let at = 1; at <= shape.size; at++) site.members.push(await create(`n${at}`));
     if (shape.size === 2) site.witness = await create("hub");

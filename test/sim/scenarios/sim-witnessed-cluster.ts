@@ -10,7 +10,7 @@ export const witnessOf = (member: SimMember) => logOf(member).witness;
 export const stall = ({ diskSpeed }: SimMember, ms: number) =>
   Object.assign(diskSpeed, { minMs: ms, maxMs: ms });
 
-export class Pair {
+export class SimWitnessedCluster {
   readonly logs: string[] = [];
   readonly cluster: SimCluster;
   readonly client: ClusterClient;
@@ -66,7 +66,7 @@ export class Pair {
 const putOfK = Uint8Array.of(0x0a, 1, 0x6b);
 
 export async function started(seed = 1, isAuto = false) {
-  const pair = new Pair(seed, isAuto);
+  const pair = new SimWitnessedCluster(seed, isAuto);
   const { cluster, client } = pair;
   cluster.startAll();
   const roles = await pair.redundant();

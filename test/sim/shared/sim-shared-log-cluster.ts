@@ -20,12 +20,12 @@ export interface Scenario {
   /** The bugs with which the scenario must fail, each with the expected message. */
   readonly detects?: readonly (readonly [SharedBug, RegExp])[];
   /** `leader` leads at the start. The members beyond `size` are undefined. */
-  run(stage: Stage, leader: SimMember, second: SimMember, third: SimMember): Promise<void>;
+  run(stage: SimSharedLogCluster, leader: SimMember, second: SimMember, third: SimMember): Promise<void>;
 }
 
 /** Rejects with the first violation of a check or, failing that, with the scenario's own error. */
 export async function play({ size = 3, options, run }: Scenario, bug?: SharedBug): Promise<void> {
-  const stage = new Stage({ seed: 1, ...options, bug });
+  const stage = new SimSharedLogCluster({ seed: 1, ...options, bug });
   try {
     const members: SimMember[] = [];
     while (members.length < size) members.push(await stage.serving(stage.add()));
@@ -45,7 +45,7 @@ export interface Watched {
   error?: string;
 }
 
-export class Stage extends SharedWorld {
+export class SimSharedLogCluster extends SharedWorld {
   readonly client = new ClusterClient(this.cluster);
 
   get nowMs(): number {

@@ -16,7 +16,7 @@ import type { SimMember } from "../world/sim-member.ts";
 import type { OperatorBug } from "./bugs.ts";
 import { type Credential, ctlPeer, Host } from "./host.ts";
 
-export interface SiteOptions {
+export interface SimHostsOptions {
   readonly seed: number;
   readonly bug?: OperatorBug | undefined;
   readonly log?: ((line: string) => void) | undefined;
@@ -33,7 +33,7 @@ export const requestOf = <Name extends MessageName>(
 
 const stepMs = 100;
 
-export class Site {
+export class SimHosts {
   readonly cluster: SimCluster;
   readonly random: Prng;
   /** The honest hosts. */
@@ -43,11 +43,11 @@ export class Site {
   readonly backup: TrustRecords | undefined;
   /** Called after every step of simulated time. */
   onStep = (): void => {};
-  readonly #options: SiteOptions;
+  readonly #options: SimHostsOptions;
   readonly #network: ClientNetwork;
   readonly #hostsByMember = new Map<object, Host>();
 
-  constructor(options: SiteOptions) {
+  constructor(options: SimHostsOptions) {
     const { seed, log } = options;
     this.#options = options;
     this.random = new Prng(seed, 31);

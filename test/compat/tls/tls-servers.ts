@@ -9,7 +9,7 @@ import { tool } from "../../framework/tools.ts";
 
 export const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
-export class World {
+export class TlsServers {
   readonly dir: string;
   readonly binary: string;
   readonly ca: TestCa;
@@ -23,8 +23,8 @@ export class World {
     this.#etcdctl = etcdctl;
   }
 
-  static async create(dir: string, binary: string): Promise<World> {
-    const world = new World(dir, binary, await TestCa.create(), await tool("etcdctl"));
+  static async create(dir: string, binary: string): Promise<TlsServers> {
+    const world = new TlsServers(dir, binary, await TestCa.create(), await tool("etcdctl"));
     world.put("ca.crt", world.ca.cert);
     world.putPair("server", await world.ca.issue({ organization: "server", ...host }));
     world.putPair("client", await world.ca.issue({ commonName: "client", usage: "client" }));
