@@ -40,7 +40,6 @@ const { options, binary, dir } = setUpSuite(
     only: { type: "string" },
     run: { type: "string" },
     files: { type: "string", default: "120000" },
-    "timeline-files": { type: "string", default: "4096" },
     mebibytes: { type: "string", default: "1024" },
     restores: { type: "string", default: "20" },
     seed: { type: "string" },
@@ -52,7 +51,6 @@ const { options, binary, dir } = setUpSuite(
   --run REGEX     only checks whose name matches
   --mebibytes N   the size of the store for "large-upload" (default 1024)
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
-  --timeline-files N  how many of them are in one directory (default 4096)
   --restores N    recovery points to restore per target (default 20)
   --seed S        reproduces a run's random choices, but not its timing
   --verbose, -v   shows each step`,
@@ -88,7 +86,7 @@ if (selected.includes("large-upload")) {
   await report.check(`encrypting ${options.mebibytes} MiB needs little memory`, check, 1_800_000);
 }
 if (selected.includes("scale")) {
-  const size = { files: Number(options.files), timelineFiles: Number(options["timeline-files"]) };
+  const size = { files: Number(options.files), timelineFiles: 4096 };
   const check = () =>
     process.platform === "linux"
       ? checkScale({ binary, dir: join(dir, "scale"), ...size })

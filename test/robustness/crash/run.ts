@@ -26,7 +26,6 @@ const { options, binary, dir } = setUpSuite(
     kills: { type: "string", default: "100" },
     "sweep-step": { type: "string", default: "64" },
     damages: { type: "string", default: "60" },
-    workers: { type: "string", default: "48" },
     seed: { type: "string" },
     "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
@@ -37,7 +36,6 @@ const { options, binary, dir } = setUpSuite(
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
   --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
-  --workers N     concurrent writers (default 48)
   --seed S        reproduces a run's random choices, but not its timing
   --lease-restart full   allow a kill to reset lease TTLs, as in etcd
   --flag F        a flag for the server; may be repeated`,
@@ -49,7 +47,7 @@ const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
   binary,
   dir,
-  workers: Number(options.workers),
+  workers: 48,
   leaseRestart,
   flags: options.flag,
 } as const;

@@ -53,12 +53,10 @@ const { options, binary, dir } = setUpSuite(
   {
     only: { type: "string" },
     rounds: { type: "string", default: "300" },
-    workers: { type: "string", default: "24" },
     seed: { type: "string" },
   },
   `  --only REGEX    the groups that match, of ${groups.join()}
   --rounds N      total number of power failures (default 300)
-  --workers N     concurrent writers (default 24)
   --seed S        reproduces a run's random choices, but not its timing`,
 );
 
@@ -73,7 +71,7 @@ const optionsFor = (name: string, losses: number): TrialOptions => ({
   binary,
   dir: join(dir, name),
   random: randomFor(seed, name),
-  workers: Number(options.workers),
+  workers: 24,
   losses,
 });
 

@@ -18,20 +18,16 @@ import { type Protocol, protocols } from "./protocols.ts";
 
 const { options, binary, dir } = setUpSuite(
   "limits",
-  {
-    only: { type: "string" },
-    "delay-ms": { type: "string", default: "50" },
-    "rss-mib": { type: "string", default: "1024" },
-  },
-  `  --only REGEX    run only the checks whose names match
-  --delay-ms N    maximum latency of a concurrent request, which takes up to three event-loop iterations (50)
-  --rss-mib N     maximum RSS of the server (1024)`,
+  { only: { type: "string" } },
+  "  --only REGEX    run only the checks whose names match",
 );
 
 const mebibyte = 1024 * 1024;
 /** A delay that the request causes occurs in every attempt; one that the host causes does not. */
 const attemptsMax = 3;
-const delayMsMax = Number(options["delay-ms"]);
+/** The latency of a concurrent request, which takes up to three event-loop iterations. */
+const delayMsMax = 50;
+const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const methodOf = ({ name }: Case) => name.split(" ")[0]!;
 
@@ -57,7 +53,7 @@ for (const testCase of cases) {
       cells.set(protocol, `${ms} / ${mib}`);
       console.log(`  ${ms} ms, ${mib} MiB`);
       assert.ok(ms <= delayMsMax, `another client waited ${ms} ms`);
-      assert.ok(mib <= Number(options["rss-mib"]), `the server's RSS reached ${mib} MiB`);
+      assert.ok(mib <= rssMiBMax, `the server's RSS reached ${mib} MiB`);
     };
     await report.check(`${testCase.name} over ${protocol.name}`, check, 300_000);
   }
