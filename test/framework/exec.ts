@@ -6,6 +6,8 @@ export interface ExecOptions {
   /** Replaces the entire environment. */
   readonly env?: NodeJS.ProcessEnv;
   readonly input?: string | Uint8Array;
+  /** Sends no end of file after `input`. */
+  readonly keepsInputOpen?: boolean;
   /** The process is killed after this timeout. Default: 60 s. */
   readonly timeoutMs?: number;
   /** Also copies the process's output to stderr. */
@@ -90,7 +92,8 @@ export function exec(
         timedOut,
       });
     });
-    if (options.input !== undefined) child.stdin?.end(options.input);
+    if (options.input !== undefined) child.stdin?.write(options.input);
+    if (!options.keepsInputOpen) child.stdin?.end();
   });
 }
 

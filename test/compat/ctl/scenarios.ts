@@ -7,7 +7,10 @@ interface StepOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Omits --endpoints, which is otherwise inserted after the first argument. */
   readonly withoutEndpoint?: boolean;
-  /** Kills a command that does not exit by itself after this long. Its exit status is ignored. */
+  /**
+   * Kills a command that does not exit by itself after this long. Its input stays open, and its exit status
+   * is ignored.
+   */
   readonly limitMs?: number;
 }
 
@@ -24,7 +27,7 @@ const inAllFormats = (...lines: readonly string[]): Step[] =>
   lines.flatMap((line) => formats.map((format): Step => `${line} -w ${format}`));
 const help = (...lines: readonly string[]): Step[] =>
   lines.map((line): Step => ({ args: line.split(" "), withoutEndpoint: true }));
-const typed = (args: string, input: string): Step => ({
+const typed = (args: string, input: string): StepOptions => ({
   args: args.split(" "),
   input,
   name: `${args} < ${JSON.stringify(input)}`,
@@ -375,7 +378,9 @@ const watches: Scenario = {
       limitMs: 3_000,
     },
     { args: ["watch", "a", "--rev=1", "--", "sh", "-c", "exit 3"] },
-    typed("watch -i", "watch a --rev=1 --prefix\nnosuch\n\nwatch\nwatch a b --prefix\n"),
+    // Both programs exit at the end of their input, without waiting for events.
+    { ...typed("watch -i", "watch a --rev=1 --prefix\n"), limitMs: 2_000 },
+    typed("watch -i", "watch a --prefix\nnosuch\n\nwatch\nwatch a b --prefix\n"),
     "compaction 4",
     "watch a --rev=1",
     "watch a --rev=1 -w json",

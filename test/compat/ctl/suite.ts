@@ -89,6 +89,7 @@ async function runStep(
   const result = await exec(ctl, [...argv.slice(0, 1), ...endpoint, ...argv.slice(1)], {
     env: { ...cleanEnvironment(), ...env },
     timeoutMs: limitMs ?? 30_000,
+    keepsInputOpen: limitMs !== undefined,
     ...(input === undefined ? {} : { input: normalizer.expand(input) }),
   });
   return {
