@@ -42,7 +42,7 @@ if (values.help) {
   --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
-  --bugs          injects etcd's past bugs, checks that each is detected, and updates test/sim/etcd-bugs/RESULTS.md`);
+  --bugs          injects etcd's past bugs, checks that each is detected, and prints the table for test/sim/etcd-bugs/RESULTS.md`);
   process.exit(0);
 }
 

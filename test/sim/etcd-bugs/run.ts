@@ -1,14 +1,10 @@
 /**
- * `npm run suite -- sim --bugs`: searches for each of etcd's bugs from seed 1, and writes the results to
+ * `npm run suite -- sim --bugs`: searches for each of etcd's bugs from seed 1, and prints the table for
  * test/sim/etcd-bugs/RESULTS.md.
  */
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { withTable } from "../../framework/markdown-table.ts";
-import { repository } from "../../framework/paths.ts";
 import { etcdBugs } from "./all.ts";
 import { type EtcdBug, type Found, find } from "./etcd-bug.ts";
-import { heading, tableOf } from "./page.ts";
+import { tableOf } from "./page.ts";
 
 const triesMax = 200;
 
@@ -22,9 +18,8 @@ export async function findEtcdBugs(): Promise<boolean> {
     if (found && bug.found.test(found.message)) results.push({ bug, found });
     else console.log(`  FAIL: expected ${bug.found}`);
   }
+
+  console.log(`\n${tableOf(results)}`);
   console.log(`found ${results.length} of ${etcdBugs.length}`);
-  if (results.length < etcdBugs.length) return false;
-  const page = join(repository, "test/sim/etcd-bugs/RESULTS.md");
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(results), heading));
-  return true;
+  return results.length === etcdBugs.length;
 }
