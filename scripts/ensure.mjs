@@ -33,30 +33,25 @@ On older hardware, build the npm package on another host with \`npm run pack\`, 
   process.exit(status);
 }
 
-/** Runs a package manager and resolves to its exit code. `output` is "ignore" or a file descriptor. */
-async function run(command, args, output) {
+/** Runs a package manager with its output on stderr, and resolves to its exit code. */
+async function run(command, args) {
   const child = spawn(command, args, {
     cwd: root,
-    stdio: ["ignore", output, output],
+    stdio: ["ignore", 2, 2],
     shell: command === "npm" && process.platform === "win32",
   });
   const [code] = await once(child, "exit");
   return code ?? 1;
 }
 
-async function installWithNpm() {
-  const flags = ["--no-audit", "--no-fund", "--loglevel=error"];
-  // `npm ci` rejects a lock file that lacks the optional packages of other platforms, and npm omits those that were
-  // unavailable when the file was written. `npm install --no-save` still uses every version that the file pins.
-  if ((await run("npm", ["ci", ...flags], "ignore")) === 0) return 0;
-  return run("npm", ["install", "--no-save", ...flags], 2);
-}
+/** Fails if package-lock.json does not match package.json. `npm install` would choose versions that nobody has tested. */
+const installWithNpm = () => run("npm", ["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
 
 /** Downloads and runs the pinned Bun, which installs the same tree as npm. Deno rejects the lock file's aliases. */
 async function installWithBun() {
   const { version } = JSON.parse(readFileSync(lockFile, "utf8")).packages["node_modules/bun"];
   const flags = process.versions.deno ? ["--quiet", "--yes", "-A", "--allow-scripts=npm:bun"] : [];
-  const code = await run(process.execPath, ["x", ...flags, `bun@${version}`, "install", "--no-summary"], 2);
+  const code = await run(process.execPath, ["x", ...flags, `bun@${version}`, "install", "--no-summary"]);
   if (code === 0) writeFileSync(bunMarker, "");
   return code;
 }
