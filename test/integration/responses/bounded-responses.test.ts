@@ -255,7 +255,7 @@ describe("unread responses", () => {
     }
     const { backend, store } = server.server.machine.storage;
     await eventually("the compaction", () => backend.position.compactedRevision === store.compactRevision);
-    await eventually("all memory to be released", () => server.usedBytes === 0);
+    await eventually("all memory to be released", () => server.holdsNothing(...slow));
   });
 
   it("are never in memory as a whole if they exceed the budget, and end at an urgent compaction", async () => {

@@ -79,6 +79,15 @@ export class BoundedServer {
     return this.ports.sendBudget.usedBytes;
   }
 
+  /**
+   * Whether nothing is held, with `clients` still connected. The server counts a socket's backlog only when it writes to that socket, so
+   * each client first makes it write.
+   */
+  async holdsNothing(...clients: RawClient[]): Promise<boolean> {
+    if (this.usedBytes > 0) await Promise.all(clients.map((client) => client.sync()));
+    return this.usedBytes === 0;
+  }
+
   /** Opens a client whose stream window is 0, so it receives no response data until it opens the window. */
   async stalledClient(): Promise<RawClient> {
     const client = await RawClient.open(this.port, [[settingInitialWindow, 0]]);

@@ -118,7 +118,7 @@ describe("a deletion that exceeds the send budget", () => {
     server.read(raw);
     await eventually(
       "the last event",
-      () => raw.bodyOf(1).length > keyCount * valueBytes && server.usedBytes === 0,
+      () => raw.bodyOf(1).length > keyCount * valueBytes && server.holdsNothing(raw),
     );
     await raw.sync();
     const { events } = fromBinary(WatchResponseSchema, grpcMessages(raw.bodyOf(1))[1]!);
@@ -148,7 +148,7 @@ describe("a deletion that exceeds the send budget", () => {
       await eventually("all events", () =>
         clients.every((raw) => raw.bodyOf(1).length > partKeys * valueBytes),
       );
-      await eventually("the end of the responses", () => server.usedBytes === 0);
+      await eventually("the end of the responses", () => server.holdsNothing(...clients));
       for (const raw of clients) {
         await raw.sync();
         const counts = grpcMessages(raw.bodyOf(1)).map(
@@ -176,7 +176,7 @@ describe("a deletion that exceeds the send budget", () => {
 
       await eventually(
         "the cancellation",
-        () => server.server.watchHub.counts.watchers === 0 && server.usedBytes === 0,
+        () => server.server.watchHub.counts.watchers === 0 && server.holdsNothing(raw),
       );
       await raw.sync();
       const last = fromBinary(WatchResponseSchema, grpcMessages(raw.bodyOf(1)).at(-1)!);
@@ -276,7 +276,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
       server.read(raw);
       await eventually(
         "the last event",
-        () => raw.bodyOf(1).length > keyCount * valueBytes && server.usedBytes === 0,
+        () => raw.bodyOf(1).length > keyCount * valueBytes && server.holdsNothing(raw),
       );
       const body = Buffer.from(raw.bodyOf(1));
       raw.destroy();
@@ -324,7 +324,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
       assert.equal((await raw.response(1)).resetCode, internalError);
       await eventually(
         "the cleanup",
-        () => server.server.watchHub.counts.watchers === 0 && server.usedBytes === 0,
+        () => server.server.watchHub.counts.watchers === 0 && server.holdsNothing(raw),
       );
     });
   }
@@ -350,7 +350,7 @@ describe("a response over HTTP that exceeds the send budget", () => {
         digest((await raw.response(1)).body),
         digest(new Uint8Array(await expected.arrayBuffer())),
       );
-      await eventually("the release of the send budget", () => server.usedBytes === 0);
+      await eventually("the release of the send budget", () => server.holdsNothing(raw));
     });
   }
 });
