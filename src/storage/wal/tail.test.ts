@@ -1,4 +1,4 @@
-/** One example on each side of every rule that tells a torn write from corruption. corruption.test.ts has the random ones. */
+/** One example on each side of every rule that tells a torn write from corruption. corruption.slow.test.ts has the random ones. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { sameBytes } from "../../lib/bytes.ts";

@@ -1,2 +1,2 @@
-/** What crash-child.ts writes and crash.test.ts expects. */
+/** What crash-child.ts writes and crash.slow.test.ts expects. */
 export const crashHistory = { keys: 150, transactionsMax: 40, compactions: 0.1 };

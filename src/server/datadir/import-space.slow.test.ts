@@ -42,12 +42,13 @@ async function databaseOf({
 }
 
 describe("the disk space estimate for an import", () => {
-  it("is at least the actual backend size and at most 40% more", { timeout: 60_000 }, async () => {
-    for (const shape of shapes) {
+  for (const shape of shapes) {
+    const name = `is at least the actual backend size and at most 40% more: ${shape.key}-byte keys, ${shape.value}-byte values`;
+    it(name, { timeout: 60_000 }, async () => {
       const path = await databaseOf(shape);
       const file = await DatabaseFile.open(nodeDisk, path);
       const expected = await storeBytes(file);
-      const dir = join(root, "store");
+      const dir = join(root, `store-${shape.key}-${shape.value}`);
       const logger = recordingLogger();
       await createBackendFromFile(dir, file, {}, logger);
       const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
@@ -57,8 +58,8 @@ describe("the disk space estimate for an import", () => {
       assert.equal(logger.lines.length, outgrowsEtcd ? 1 : 0, `warnings for ${sizes}`);
       await file.close();
       rmSync(dir, { recursive: true });
-    }
-  });
+    });
+  }
 
   it("names the disk that has too little space", async () => {
     const database = join(await createEtcdDir(join(root, "small")), "member", "snap", "db");
