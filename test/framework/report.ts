@@ -6,7 +6,10 @@ import { printNoMatch } from "./select.ts";
 /** Thrown by `skip`. The check counts as neither passed nor failed. */
 class Skipped extends Error {}
 
-/** Skips the current check because a prerequisite is missing. The skip is printed and counted by CI. */
+/** `npm run prove` sets this variable, because a proof must not pass without a tool. */
+export const requiresTools = process.env["ETCLITE_REQUIRE_TOOLS"] === "1";
+
+/** Skips the current check because a prerequisite is missing, or fails it if `requiresTools`. A skip is printed and counted by CI. */
 export function skip(why: string): never {
   throw new Skipped(why);
 }
@@ -42,6 +45,13 @@ export class Report {
     console.log(`FAIL ${this.#prefix}${name}\n${indent(detail)}`);
   }
 
+  /** Like `skip`, for a check that has not started. */
+  lacksPrerequisite(name: string, why: string): void {
+    if (requiresTools) this.fail(name, `a prerequisite is missing: ${why}`);
+    else this.skipped(name, why);
+  }
+
+  /** Records a check that no host could run with this server. */
   skipped(name: string, why: string): void {
     this.#skipped++;
     console.log(`SKIP ${this.#prefix}${name}  ${why}`);
@@ -59,7 +69,7 @@ export class Report {
       await withTimeout(Promise.resolve(body()), timeoutMs);
       this.pass(name, `(${Math.round(performance.now() - started)} ms)`);
     } catch (error) {
-      if (error instanceof Skipped) this.skipped(name, error.message);
+      if (error instanceof Skipped) this.lacksPrerequisite(name, error.message);
       else this.fail(name, error instanceof Error ? (error.stack ?? error.message) : String(error));
     }
   }

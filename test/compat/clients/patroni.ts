@@ -35,7 +35,7 @@ const patroniUser = { name: "patroni", password: "its", role: "patroni", prefix:
 export async function patroniChecks({ binary, dir, report }: PatroniSuite): Promise<void> {
   const installDir = await patroniInstallation();
   if (installDir === undefined) {
-    report.skipped("all", "micromamba, which downloads PostgreSQL, is not installed");
+    report.lacksPrerequisite("all", "micromamba, which downloads PostgreSQL, is not installed");
     return;
   }
   await report.check(

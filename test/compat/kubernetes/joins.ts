@@ -40,7 +40,7 @@ interface Context {
 
 export async function joinChecks(world: ControlPlanes, report: Report): Promise<void> {
   const bindFailure = await bindError(addresses);
-  if (bindFailure !== undefined) return report.skipped("kubeadm's members", bindFailure);
+  if (bindFailure !== undefined) return report.lacksPrerequisite("kubeadm's members", bindFailure);
   const dir = world.createDir("nodes");
   const nodes = addresses.map((address, i): Node => {
     const name = `n${i}`;

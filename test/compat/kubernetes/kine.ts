@@ -63,7 +63,8 @@ export async function kineChecks(world: ControlPlanes, newReport: (prefix: strin
         .digest("hex"),
   });
   const report = newReport("kine on PostgreSQL");
-  if (postgresBinDir() === undefined) return report.skipped("migration", "PostgreSQL is not installed");
+  if (postgresBinDir() === undefined)
+    return report.lacksPrerequisite("migration", "PostgreSQL is not installed");
   const postgres = await PostgresServer.start({ tls: true });
   const url = postgres.url({ sslmode: "verify-full" });
   await migrate(world, report, {

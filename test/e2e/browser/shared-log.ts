@@ -7,7 +7,8 @@ import { type ConsoleSuite, openConsole, screenshots } from "./console-page.ts";
 
 export async function checkSharedLog(suite: ConsoleSuite): Promise<void> {
   const { binary, dir, report } = suite;
-  if (postgresBinDir() === undefined) return report.skipped("shared log", "PostgreSQL is not installed");
+  if (postgresBinDir() === undefined)
+    return report.lacksPrerequisite("shared log", "PostgreSQL is not installed");
   const postgres = await PostgresServer.start();
   const start = (name: string) =>
     ServerProcess.ready({

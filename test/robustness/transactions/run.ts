@@ -65,7 +65,7 @@ console.log(`seed ${seed}`);
 const checkerBinary = await adya();
 const etcd = kinds.some(({ hasEtcd }) => hasEtcd) ? await tool("etcd") : undefined;
 const mountError = await tryMount();
-if (mountError !== undefined) report.skipped("full disks", `cannot mount a disk: ${mountError}`);
+if (mountError !== undefined) report.lacksPrerequisite("full disks", `cannot mount a disk: ${mountError}`);
 
 let checked = 0;
 let rejected = 0;

@@ -8,7 +8,7 @@ import { after, afterEach, describe, it } from "node:test";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec } from "../../framework/exec.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
-import { withTimeout } from "../../framework/report.ts";
+import { requiresTools, withTimeout } from "../../framework/report.ts";
 import { binary, dir } from "../../framework/suite-environment.ts";
 import { stallsUnsupportedReason } from "../crash/disk-stall.ts";
 import { type Context, failures } from "./failures.ts";
@@ -143,7 +143,7 @@ for (const kind of kinds) {
     }
 
     for (const [name, scenario] of Object.entries(scenarios)) {
-      const skip = name.endsWith("disk stalls") ? stallsUnsupportedReason() : undefined;
+      const skip = name.endsWith("disk stalls") && !requiresTools ? stallsUnsupportedReason() : undefined;
       // Bun ignores the timeout of a `before` hook, so the first selected scenario builds and starts the store.
       it(name, { timeout: 3_600_000, skip }, async () => {
         hub ??= await WitnessServer.start(kind, join(dir, kind));
