@@ -83,7 +83,7 @@ interface Artifact {
 /** Turns the candidate in the output directory into a release. Exits unless the report of the proof allows that. */
 function finishCandidate(): void {
   const key = signingKey(process.env);
-  const check = ["test/robustness/prove/run.ts", "--check"];
+  const check = ["test/tiers/prove/run.ts", "--check"];
   const { status } = spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" });
   if (status !== 0) process.exit(1);
 

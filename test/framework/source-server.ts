@@ -1,5 +1,5 @@
 /**
- * Runs the server from source on the current runtime. If ETCLITE_PROGRAM is set, runs that binary instead: `npm test`
+ * Runs the server from source on the current runtime. If ETCLITE_PROGRAM is set, runs that binary instead: the integration tier
  * builds one, because it starts faster.
  */
 import { join } from "node:path";

@@ -9,6 +9,7 @@ import { killOnExit, lineSplitter } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { seedFrom } from "../framework/random.ts";
 import { Report } from "../framework/report.ts";
+import { serverBinary } from "../framework/scratch.ts";
 import type { Progress } from "./progress.ts";
 import { targetDescriptions, targetNames } from "./targets.ts";
 
@@ -26,6 +27,7 @@ const { values } = parseArgs({
     seed: { type: "string" },
     jobs: { type: "string", default: String(availableParallelism()) },
     build: { type: "string" },
+    server: { type: "string" },
     replay: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -38,6 +40,7 @@ if (values.help) {
   --seed N        random seed (default: random)
   --jobs N        targets to run in parallel (default: number of CPUs)
   --build KIND    compile the targets and the server first: aot or hardened
+  --server PATH   the binary for the target "server" (default: the source, or that of --build)
   --replay FILE   run --target on one failing input saved in .scratch/fuzz
 
 Targets:`);
@@ -84,12 +87,15 @@ report.finish();
 async function prepare(build: string | undefined) {
   const entry = "test/fuzz/one-target.ts";
   const env = { ...process.env };
+  if (values.server !== undefined) env["ETCLITE_PROGRAM"] = serverBinary(values.server);
+
   let [command, leadingArgs] = [process.execPath, [entry]];
   if (build === "aot" || build === "hardened") {
     [command, leadingArgs] = [join(dir, `fuzzer-${build}`), []];
-    env["ETCLITE_PROGRAM"] ??= join(dir, `etclite-${build}`);
-    if (targets.includes("server") && process.env["ETCLITE_PROGRAM"] === undefined)
+    if (targets.includes("server") && env["ETCLITE_PROGRAM"] === undefined) {
+      env["ETCLITE_PROGRAM"] = join(dir, `etclite-${build}`);
       await buildExecutable(build, "src/cmd/main.ts", env["ETCLITE_PROGRAM"]);
+    }
     await buildExecutable(build, entry, command);
   } else if (build !== undefined) {
     console.error(`unknown --build ${build}; expected aot or hardened`);

@@ -4,7 +4,6 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../framework/paths.ts";
-import { suites } from "../framework/suites.ts";
 import { runtimeDependent } from "../release/runtimes/selection.ts";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
@@ -51,16 +50,6 @@ describe("tidy", () => {
   it("has a test file for each prefix that CI repeats on Deno and Node", () => {
     const tests = sources.filter(({ path }) => path.endsWith(".test.ts"));
     none(runtimeDependent.filter((prefix) => !tests.some(({ path }) => path.startsWith(prefix))));
-  });
-
-  it("runs every suite in .ci/run or in the nightly workflow", () => {
-    const textOf = (file: string) => sources.find(({ path }) => path === file)!.text;
-    const scheduled = [
-      ...textOf(".ci/run").matchAll(/^(?:step|start) .* npm run suite -- ([\w-]+)/gm),
-      ...textOf(".github/workflows/nightly.yml").matchAll(/^ +- suite: ([\w-]+)/gm),
-    ].map(([, name]) => name);
-    // `prove` only runs other suites.
-    assert.deepEqual(new Set(scheduled), new Set([...suites.keys()].filter((name) => name !== "prove")));
   });
 
   it("keeps the TypeScript sample in docs/clients/http-api.md equal to its type-checked copy", () => {

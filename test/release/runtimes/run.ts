@@ -1,8 +1,8 @@
 /**
- * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
- * Node version. selection.ts lists the files that it runs by default. `deno task test` runs this script on Deno.
+ * `npm run suite -- runtimes`: runs test files on Deno and on a current Node version; the tiers run them on Bun.
+ * selection.ts lists the files that it runs by default. `deno task test` runs the fast tier with this script.
  */
-import { readdirSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -21,13 +21,9 @@ import {
   oldestVersion,
 } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
+import { bunCountsOf, type Counts, countsOf, finishWith, sumOf, withExitStatus } from "../../tiers/counts.ts";
+import { testFiles, tierOfFile } from "../../tiers/files.ts";
 import { batchesOf, dependsOnRuntime } from "./selection.ts";
-
-interface Counts {
-  passed: number;
-  failed: number;
-  skipped: number;
-}
 
 interface Runtime extends NpmBinary {
   /** The arguments that precede the path of a test file. */
@@ -49,7 +45,7 @@ const runtimes: readonly Runtime[] = [
     ...bun,
     test: ["test", "--timeout=120000", "--only-failures"],
     failures: /^\S+\.test\.ts:$/m,
-    counts: (output) => countsOf(output, /^ *(\d+) pass$/m, /^ *(\d+) skip$/m, /^ *(\d+) fail$/m),
+    counts: bunCountsOf,
   },
   {
     ...deno,
@@ -81,18 +77,11 @@ const runtimes: readonly Runtime[] = [
   },
 ];
 
-/** Each pattern captures one count. Returns undefined if any but `skips` is missing from `output`. */
-function countsOf(output: string, passes: RegExp, skips: RegExp, ...failures: RegExp[]): Counts | undefined {
-  const count = (pattern: RegExp) => Number(pattern.exec(output)?.[1]);
-  const passed = count(passes);
-  const failed = failures.reduce((total, pattern) => total + count(pattern), 0);
-  return Number.isNaN(passed + failed) ? undefined : { passed, failed, skipped: count(skips) || 0 };
-}
-
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    only: { type: "string" },
+    on: { type: "string" },
+    fast: { type: "boolean", default: false },
     all: { type: "boolean", default: false },
     latest: { type: "boolean", default: false },
     oldest: { type: "boolean", default: false },
@@ -101,7 +90,9 @@ const { values: options, positionals } = parseArgs({
   },
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- runtimes [--only bun|deno|node] [--all] [--latest | --oldest] [--install] [part of a file name ...]
+  console.log(`usage: npm run suite -- runtimes [--on bun|deno|node] [--fast | --all] [--latest | --oldest] [--install] [part of a file name ...]
+  --on NAME   use only this runtime
+  --fast      run the files of npm test
   --all       also run the files that do not depend on the runtime; a file name implies this
   --latest    use the latest published Bun, Deno and Node instead of the pinned Deno and Node
   --oldest    use the oldest supported Bun, Deno and Node
@@ -111,26 +102,18 @@ if (options.help) {
 
 function isSelected(file: string): boolean {
   if (positionals.length > 0) return positionals.some((part) => file.includes(part));
+  if (options.fast) return tierOfFile(file) === "fast";
   return options.all || dependsOnRuntime(file);
 }
 
-// The slowest files are in `test`. Starting with them keeps all cores busy until the end.
-const files = ["test", "src"]
-  .flatMap((dir) =>
-    readdirSync(join(repository, dir), { recursive: true, encoding: "utf8" })
-      .toSorted()
-      .map((name) => `${dir}/${name}`),
-  )
-  .map((name) => name.replaceAll("\\", "/"))
-  .filter((name) => name.endsWith(".test.ts"))
-  .filter(isSelected);
+const files = testFiles().filter(isSelected);
 
-// `npm test` covers the pinned Bun.
+// The tiers cover the pinned Bun.
 const selected = runtimes.filter(({ name }) =>
-  options.only === undefined ? options.latest || options.oldest || name !== "bun" : options.only === name,
+  options.on === undefined ? options.latest || options.oldest || name !== "bun" : options.on === name,
 );
 const runs = await Promise.all(
-  selected.map(async (runtime) => ({ ...(await locate(runtime)), passed: 0, failed: 0, skipped: 0 })),
+  selected.map(async (runtime) => ({ ...(await locate(runtime)), batches: [] as Counts[] })),
 );
 // Node alone can use this driver. The package contains its compiled addon.
 const addonDir = selected.some(({ name }) => name === "node") ? await fetchPackage(betterSqlite3) : undefined;
@@ -147,10 +130,7 @@ const durations: { readonly name: string; readonly seconds: number }[] = [];
 const work = async (): Promise<void> => {
   for (const { run, batch } of queue) {
     const startMs = performance.now();
-    const counts = await runBatch(run.runtime, run.binary, batch);
-    run.passed += counts.passed;
-    run.failed += counts.failed;
-    run.skipped += counts.skipped;
+    run.batches.push(await runBatch(run.runtime, run.binary, batch));
     durations.push({
       name: `${nameOf(batch)} on ${run.runtime.name}`,
       seconds: (performance.now() - startMs) / 1000,
@@ -163,13 +143,12 @@ console.log("slowest files:");
 for (const { name, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10)) {
   console.log(`${seconds.toFixed(1).padStart(7)} s  ${name}`);
 }
-for (const { runtime, passed, failed, skipped } of runs) {
+for (const { runtime, batches } of runs) {
+  const { passed, failed, skipped } = sumOf(batches);
   console.log(`${runtime.name} ${runtime.version}: ${passed} passed, ${failed} failed, ${skipped} skipped`);
 }
-const sum = (count: keyof Counts): number => runs.reduce((total, run) => total + run[count], 0);
-console.log(`${sum("skipped")} skipped`);
-console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
-process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
+if (options.fast) console.log("\nThis was the fast tier. The next one is: deno task test:integration");
+finishWith(sumOf(runs.flatMap(({ batches }) => batches)));
 
 /** Chooses the version of a runtime and installs it. The Bun or Deno that runs this script needs no installation, and so no npm. */
 async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: string }> {
@@ -205,9 +184,7 @@ async function runBatch(runtime: Runtime, binary: string, batch: readonly string
     },
   });
   const output = result.stdout + result.stderr;
-  const counts = runtime.counts(output) ?? { passed: 0, failed: 1, skipped: 0 };
-  // A non-zero exit status counts as a failure even if no test was reported as failed.
-  if (result.status !== 0 && counts.failed === 0) counts.failed = 1;
+  const counts = withExitStatus(runtime.counts(output), result.status);
   if (counts.failed > 0) {
     const outcome = result.timedOut ? `timed out after ${fileMsMax / 1000} seconds` : "failed";
     const from = output.search(runtime.failures);

@@ -27,7 +27,10 @@ describe("etcd's past bugs are detected:", () => {
     const section =
       readFileSync(join(repository, "test/sim/etcd-bugs/RESULTS.md"), "utf8").split(heading)[1] ?? "";
     for (const bug of etcdBugs) {
-      assert.ok(section.includes(rowStart(bug)), `copy the table of npm run suite -- sim --bugs: ${bug.name}`);
+      assert.ok(
+        section.includes(rowStart(bug)),
+        `copy the table of npm run suite -- sim --bugs: ${bug.name}`,
+      );
     }
   });
 });

@@ -42,7 +42,7 @@ const env = {
 };
 
 console.log(`running ${tests.length} test files on Node`);
-const args = ["test/suite.ts", "runtimes", "--only", "node", ...tests];
+const args = ["test/suite.ts", "runtimes", "--on", "node", ...tests];
 const { status } = spawnSync(process.execPath, args, { cwd: repository, env, stdio: "inherit" });
 
 const report = reportOn(sources.filter(isProductCode), readCounts(countsDir, repository));

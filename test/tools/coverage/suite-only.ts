@@ -3,7 +3,7 @@
 export interface SuiteOnly {
   /** The arguments of `npm run suite`. */
   readonly suite: string;
-  /** What `npm test` lacks. */
+  /** What the `*.test.ts` files lack. */
   readonly needs: string;
   /** Path prefixes. */
   readonly paths: readonly string[];

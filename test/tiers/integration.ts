@@ -1,0 +1,64 @@
+/**
+ * `npm run test:integration`: runs the integration tier on Bun. Any arguments are passed to `bun test`.
+ *
+ * The tests start hundreds of processes and threads, each of which would load its modules from source. This script
+ * compiles them first, into a temporary directory so that they are never out of date. Plain `bun test` uses the sources.
+ */
+import { basename, join } from "node:path";
+import { buildExecutable } from "../../scripts/executable.ts";
+import { mustExec } from "../framework/exec.ts";
+import { compiledBinary, repository } from "../framework/paths.ts";
+import { scratchDir } from "../framework/scratch.ts";
+import { bunTest, engineSettings } from "./bun-test.ts";
+import { finishWith, sumOf } from "./counts.ts";
+import { testFiles } from "./files.ts";
+
+/** More than the cores of a small host, because many tests wait for timers or disk I/O. */
+const workers = 6;
+
+const isSimulation = (file: string) => /^(test\/sim\/|src\/raft\/simulation\.)/.test(file);
+/** The tests of the API, of any tier. They run a second time, on a shared log instead of Raft. */
+const isApiTest = (file: string) =>
+  /^(src\/(api\/grpc|api\/http|client|server\/auth)|test\/integration\/(auth|responses))\//.test(file);
+
+const dir = scratchDir("integration");
+
+/** Builds the server as `npm run compile -- --no-aot` does. Resolves with its path. */
+async function buildServer(): Promise<string> {
+  const binary = join(dir, basename(compiledBinary));
+  await buildExecutable("jit", "src/cmd/main.ts", binary, [`--root=${join(repository, "src")}`]);
+  return binary;
+}
+
+/** Compiles the SQLite backend's worker to bytecode, for framework/use-built-worker.ts. Resolves with its path. */
+async function buildWorker(): Promise<string> {
+  const source = join(repository, "src/storage/backend/sqlite/worker.ts");
+  // Bytecode is CommonJS, which has no `import.meta`. This worker starts no other, and so never needs its URL.
+  const flags = ["--target=bun", "--bytecode", '--define=import.meta.url=""', `--outdir=${dir}`];
+  await mustExec(process.execPath, ["build", ...flags, source]);
+  return join(dir, "worker.js");
+}
+
+const [server, worker] = await Promise.all([buildServer(), buildWorker()]);
+const flags = [`--parallel=${workers}`, "--no-isolate", "--preload=./test/framework/use-built-worker.ts"];
+const variables = { ...engineSettings, ETCLITE_PROGRAM: server, ETCLITE_SQLITE_WORKER: worker };
+const files = testFiles("integration");
+
+console.log("\nServers and slow unit tests:");
+const onRaft = await bunTest(
+  files.filter((file) => !isSimulation(file)),
+  flags,
+  variables,
+);
+
+console.log("\nThe API on a shared log:");
+const onSharedLog = await bunTest(testFiles().filter(isApiTest), flags, { ...variables, TEST_LOG: "shared" });
+
+// The simulations only compute, so they get one process per core and every compiler tier.
+console.log("\nSimulations:");
+const simulated = await bunTest(files.filter(isSimulation), ["--parallel"]);
+
+console.log(
+  "\nThis was the integration tier. The next ones are: npm run test:compat, test:e2e and test:robustness",
+);
+finishWith(sumOf([onRaft, onSharedLog, simulated]));

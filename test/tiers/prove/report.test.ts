@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import type { Variant } from "../variants.ts";
+import { type Result, readReport, releaseBlockers, reportText, writeReport } from "./report.ts";
+
+const dir = mkdtempSync(join(tmpdir(), "etclite-report-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
+
+const variant: Variant = {
+  suite: "pull",
+  tier: "robustness",
+  name: "pull --rounds 12",
+  args: "--rounds 12",
+  nightlyArgs: "",
+  subject: "binary",
+};
+const candidate = {
+  commit: "123456789",
+  binary: { archive: "default.tar.gz", sha256: "aaaa" },
+  jitBinary: { archive: "jit.tar.gz", sha256: "bbbb" },
+};
+const passed: Result = { status: 0, date: "2026-12-23", commit: "987654321", failures: 0, seconds: 1 };
+const reportWith = (changes: Partial<Result> = {}) => ({
+  candidate,
+  results: { [variant.name]: { ...passed, ...changes } },
+});
+
+describe("the report of the proof", () => {
+  it("allows a release of only the binaries that it has tested", () => {
+    writeReport(dir, reportWith(), [variant]);
+    assert.deepEqual(releaseBlockers(readReport(dir, candidate), [variant]), []);
+
+    for (const field of ["binary", "jitBinary"] as const) {
+      const other = { ...candidate, [field]: { ...candidate[field], sha256: "cccc" } };
+      assert.match(releaseBlockers(readReport(dir, other), [variant]).join(), /12: no result/);
+    }
+  });
+
+  it("blocks a release if a variant has changed or has failed", () => {
+    const changed = { ...variant, name: "pull --rounds 13" };
+    assert.match(releaseBlockers(reportWith(), [changed]).join(), /13: no result/);
+    assert.match(releaseBlockers(reportWith({ status: 1 }), [variant]).join(), /12: failed/);
+    assert.match(releaseBlockers(reportWith({ status: -1 }), [variant]).join(), /12: failed/);
+  });
+
+  it("shows the checksums, and whether a row has tested the binary or the source", () => {
+    assert.match(reportText(reportWith(), [variant]), /`aaaa`.*`bbbb`.*\| binary \| Passed \| 2026-12-23, /s);
+    assert.match(
+      reportText(reportWith(), [{ ...variant, subject: "source" }]),
+      /\| source \| .* 987654321 \|/,
+    );
+    assert.match(reportText({ candidate, results: {} }, [variant]), /Not verified/);
+  });
+
+  it("shows every failure, also after a later pass", () => {
+    assert.match(reportText(reportWith({ status: 1, failures: 1 }), [variant]), /\| \*\*Failed\*\*/);
+    assert.match(reportText(reportWith({ failures: 1 }), [variant]), /Passed; \*\*failed runs: 1/);
+  });
+});

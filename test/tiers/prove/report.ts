@@ -1,0 +1,86 @@
+/** The report of `npm run prove`. It is stored beside the candidate's archives, and is valid only for the binaries that it names. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { tableOf } from "../../framework/markdown-table.ts";
+import type { Variant } from "../variants.ts";
+import type { Candidate } from "./candidate.ts";
+
+/** The last run of a variant. */
+export interface Result {
+  /** The suite's exit status. 0 means that it has passed. */
+  readonly status: number;
+  /** ISO date, such as `2026-12-23`. */
+  readonly date: string;
+  /** The commit of the work tree, which has the suites and the tested source. */
+  readonly commit: string;
+  /** How many runs have failed for this candidate. A later pass does not erase them. */
+  readonly failures: number;
+  /** Wall-clock duration. */
+  readonly seconds: number;
+}
+
+export interface ProofReport {
+  readonly candidate: Candidate;
+  /** By the variant's name, so that a variant with changed options has no result. */
+  readonly results: Record<string, Result>;
+}
+
+const dataName = "PROOF.json";
+const textName = "PROOF.md";
+
+/** Returns a report without results unless the one in `dir` is for exactly these binaries. */
+export function readReport(dir: string, candidate: Candidate): ProofReport {
+  const file = join(dir, dataName);
+  const stored: ProofReport | undefined = existsSync(file)
+    ? JSON.parse(readFileSync(file, "utf8"))
+    : undefined;
+  return isDeepStrictEqual(stored?.candidate, candidate) ? stored! : { candidate, results: {} };
+}
+
+export function writeReport(dir: string, report: ProofReport, variants: readonly Variant[]): void {
+  writeFileSync(join(dir, dataName), `${JSON.stringify(report, null, 2)}\n`);
+  writeFileSync(join(dir, textName), `# Test results\n\n${reportText(report, variants)}`);
+}
+
+/** Returns a message for each variant that prevents a release. */
+export function releaseBlockers({ results }: ProofReport, variants: readonly Variant[]): string[] {
+  return variants.flatMap(({ name }) => {
+    const result = results[name];
+    if (result === undefined) return `${name}: no result for these binaries; run npm run prove`;
+    if (result.status === 0) return [];
+
+    return `${name}: failed; fix a violation and build a new candidate, or correct a set-up error and run npm run prove -- --retry`;
+  });
+}
+
+/** Returns Markdown: the binaries with their SHA-256, and the table of results. */
+export function reportText({ candidate, results }: ProofReport, variants: readonly Variant[]): string {
+  const { commit, binary, jitBinary } = candidate;
+  const binaries = tableOf(
+    ["Tested as", "The file `etcd` in", "SHA-256"],
+    [
+      ["binary", `\`${binary.archive}\``, `\`${binary.sha256}\``],
+      ["JIT binary", `\`${jitBinary.archive}\``, `\`${jitBinary.sha256}\``],
+    ],
+  );
+
+  const rows = variants.map(({ tier, name, subject }) => [
+    tier,
+    `\`${name.replaceAll("|", "\\|")}\``,
+    subject,
+    ...resultCells(results[name]),
+  ]);
+  const table = tableOf(["Tier", "Suite", "Subject", "Result", "Run"], rows);
+  return `These results belong to the following binaries, which were built from commit ${commit}.\n\n${binaries}\n${table}`;
+}
+
+function resultCells(result: Result | undefined): [string, string] {
+  if (result === undefined) return ["**Not verified**", "None"];
+
+  const { status, failures, date, commit, seconds } = result;
+  const run = `${date}, ${seconds} s, with the source of ${commit}`;
+  if (status !== 0) return [`**Failed** with exit status ${status}`, run];
+
+  return [failures > 0 ? `Passed; **failed runs: ${failures}**` : "Passed", run];
+}
