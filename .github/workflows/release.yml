@@ -83,7 +83,7 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(jq --raw-output .version package.json)"
       - run: |
           sudo apt-get update
-          sudo apt-get install --yes debootstrap debian-archive-keyring skopeo docker-registry docker-compose podman
+          sudo apt-get install --yes docker-compose podman
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           pattern: linux-*
@@ -95,8 +95,6 @@ jobs:
           name: candidate
           path: dist/release
           if-no-files-found: error
-      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- deb
-      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- image
       - run: npm run compile -- --no-aot # a suite does not start without dist/etclite
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- docker --image dist/release/*-image-linux-amd64.tar
 
@@ -118,14 +116,8 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - name: Install what the suites require
-        run: |
-          sudo apt-get update
-          sudo apt-get install --yes conntrack containernetworking-plugins debian-archive-keyring debootstrap docker-compose \
-            fuse3 haproxy libfaketime libprotobuf-dev podman postgresql protobuf-compiler strace systemd-container
-          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
-          sudo ln --symbolic "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
-          node scripts/ensure.mjs
+      - run: .ci/install-suite-tools
+      - run: node scripts/ensure.mjs
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: candidate

@@ -4,71 +4,19 @@ import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
 
 /**
- * The tests of the code that calls the runtime, as path prefixes. The other code receives its clock, disk and network as
- * parameters, or uses them through this code.
+ * The tests of the adapters to the runtime, and of complete servers, as path prefixes. The other code reaches the runtime through
+ * these adapters. The e2e tier runs all files on Deno and Node.
  */
 export const runtimeDependent: readonly string[] = [
-  // The adapters, and the built-in functions that differ.
-  "src/lib/base64",
-  "src/lib/binary-key",
-  "src/lib/crc32c",
-  "src/lib/io-aware-timer",
-  "src/lib/iteration-",
-  "src/lib/runtime/",
-
-  // Sockets, TLS and HTTP.
-  "src/api/http/",
-  "src/api/peer/",
-  "src/backup/s3/",
-  "src/client/",
-  "src/cmd/proxy/",
-  "src/transport/admission/backpressure",
-  "src/transport/grpc-server/",
-  "src/transport/http",
-  "src/transport/idle-connections",
-  "src/transport/listen/",
-  "src/transport/rpc-server",
-  "src/transport/tls/",
-  "test/integration/client/tls",
-  "test/integration/processes/concurrent-load",
-  "test/integration/processes/tls-callers",
-  "test/integration/proxy/tls",
-  "test/integration/responses/unread-streams",
-  "test/integration/tracing/",
-
-  // Cryptography and compression.
-  "src/api/grpc/reflection/",
-  "src/backup/encrypted-target",
-  "src/backup/entries-file",
-  "src/server/auth/jwt-tokens",
-  "test/integration/auth/signed-tokens",
-  "test/integration/secrets/cluster-secret",
-
-  // Files, threads and SQLite.
-  "src/api/grpc/maintenance/snapshot",
-  "src/backup/directory-target",
-  "src/server/datadir/open-data",
-  "src/storage/backend/sqlite/corruption.test",
-  "src/storage/backend/sqlite/crash",
-  "src/storage/backend/sqlite/rebuild-rows",
-  "src/storage/backend/sqlite/sqlite-backend",
-  "src/storage/backend/sqlite/transient-reads",
-  "src/storage/backend/sqlite/value-file",
-  "src/storage/wal/real-disk",
-  "test/integration/audit/audit-log",
-
-  // Processes, signals and the library's entry points.
-  "src/cmd/run-server",
-  "src/cmd/until-stopped",
-  "src/embed/npm/client.test",
   "src/embed/npm/etcd",
-  "test/integration/commands/",
-  "test/integration/local/",
-  "test/integration/processes/absent-peers",
-  "test/integration/processes/container",
-  "test/integration/processes/ctl-bytes",
+  "src/lib/runtime/",
+  "src/storage/backend/sqlite/sqlite-backend",
+  "src/storage/wal/real-disk",
+  "src/transport/listen/",
+  "src/transport/tls/",
+  "test/integration/processes/concurrent-load",
   "test/integration/processes/signals",
-  "test/integration/processes/snapshot-save",
+  "test/smoke/",
 ];
 
 /** `file` is relative to the repository, with forward slashes. */
@@ -92,7 +40,7 @@ export function batchesOf(files: readonly string[]): string[][] {
   let open: string[] = [];
   for (const file of files) {
     if (
-      file.startsWith("test/integration/") ||
+      /^test\/(integration|smoke)\//.test(file) ||
       needsOwnProcess.test(readFileSync(join(repository, file), "utf8"))
     ) {
       batches.push([file]);
