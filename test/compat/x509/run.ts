@@ -37,9 +37,6 @@ interface Chain {
   readonly hostError: string;
 }
 
-/** The only case in which etclite may be stricter than Go: it leaves name constraints to the runtime's TLS library. */
-const leftToRuntime = /name or policy constraints cannot be checked/;
-
 const parse = (der: string) => new X509Certificate(Buffer.from(der, "base64"));
 const seed = seedFrom(options.seed);
 const generator = await buildGoBinary("test/tools/x509-chains");
@@ -58,16 +55,17 @@ for (const [
   { roots, presented, usage, host, nowMs, traits, chainError, hostError },
 ] of chains.entries()) {
   const certificates = presented.map(parse);
-  const error = chainVerificationError(certificates, {
-    trustAnchors: roots.map(parse).map(parseCertificate),
-    usage,
-    nowMs,
-  });
+  const trustAnchors = roots.map(parse).map(parseCertificate);
+  const verify = (areConstraintsVerified: boolean) =>
+    chainVerificationError(certificates, { trustAnchors, usage, nowMs, areConstraintsVerified });
+  const error = verify(false);
   const label = `chain ${at} (${traits.join("; ")})`;
   if (error === undefined && chainError !== "") wronglyAccepted.push(`${label}: Go reports ${chainError}`);
   if (error !== undefined && chainError === "") {
-    if (leftToRuntime.test(error)) constrained++;
-    else wronglyRejected.push(`${label}: ${error}`);
+    // etclite may be stricter than Go only because it leaves name constraints to the runtime's TLS library.
+    const otherError = verify(true);
+    if (otherError === undefined) constrained++;
+    else wronglyRejected.push(`${label}: ${otherError}`);
   }
   if (isValidForHost(certificates[0]!, host) !== (hostError === ""))
     wrongHosts.push(
