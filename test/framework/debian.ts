@@ -1,9 +1,7 @@
 /** A fresh Debian chroot, for software that expects to own the host. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { type ExecResult, exec, killOnExit, mustExec } from "./exec.ts";
+import { type ExecResult, exec, mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
 const release = "trixie";
@@ -46,30 +44,9 @@ export class Debian {
    */
   run(args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<ExecResult> {
     const env = { ...environment, ...variables };
-    return exec("unshare", this.#arguments(args), { env, timeoutMs: 600_000 });
-  }
-
-  /** Starts a command that runs until `stop` is called. */
-  start(args: readonly string[]): ChildProcess {
-    const child = spawn("unshare", this.#arguments(args), { env: environment, stdio: "ignore" });
-    killOnExit(child);
-    return child;
-  }
-
-  /** Sends SIGTERM to a command started by `start` and waits for it to exit. */
-  async stop(child: ChildProcess): Promise<void> {
-    if (child.exitCode !== null) return;
-    const ended = once(child, "exit");
-    // `unshare` does not forward signals.
-    const inner = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
-    process.kill(Number(inner), "SIGTERM");
-    await ended;
-  }
-
-  /** Arguments for `unshare`: the command gets its own PID and mount namespaces. */
-  #arguments(args: readonly string[]): string[] {
-    const own = ["--pid", "--fork", "--kill-child", "--mount", `--mount-proc=${join(this.root, "proc")}`];
-    return [...own, "chroot", this.root, ...args];
+    const proc = join(this.root, "proc");
+    const namespaces = ["--pid", "--fork", "--kill-child", "--mount", `--mount-proc=${proc}`];
+    return exec("unshare", [...namespaces, "chroot", this.root, ...args], { env, timeoutMs: 600_000 });
   }
 
   /** Like `run`, but resolves to stdout and rejects on a non-zero exit status. */

@@ -46,6 +46,7 @@ function cgroupOf(dir: string): string {
 export async function runInNamespaces(dir: string, binary: string, deb: string | undefined): Promise<number> {
   if (process.getuid?.() !== 0) throw new Error("the systemd suite must run as root");
   await installHostPackages();
+  await debianImage();
   await debianImage(guestPackages);
   if (deb === undefined) buildPackage(dir, binary);
   else copyFileSync(deb, debIn(dir));

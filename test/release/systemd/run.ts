@@ -1,8 +1,7 @@
 /**
- * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the production guide, and injects faults.
- * Needs root.
+ * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the production guide and the disaster
+ * recovery runbook, and injects faults. Needs root.
  */
-
 import { Report } from "../../framework/report.ts";
 import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
@@ -11,7 +10,9 @@ import { diskChecks } from "./disks.ts";
 import { Host } from "./host.ts";
 import { initChecks } from "./init.ts";
 import { enterLab, runInNamespaces } from "./lab.ts";
+import { checkWithoutSystemd, packageChecks } from "./package.ts";
 import { processChecks } from "./process.ts";
+import { runbookChecks } from "./runbook.ts";
 
 const { options, binary, dir } = setUpSuite(
   "systemd",
@@ -21,11 +22,12 @@ const { options, binary, dir } = setUpSuite(
     jobs: { type: "string", default: "3" },
     inside: { type: "string" },
   },
-  `  --only REGEX    the checks, whose names begin with "cluster", "process", "disk" or "init". Those of "cluster" run together
+  `  --only REGEX    the checks, whose names begin with "cluster", "process", "disk", "init", "package" or "runbook".
+                  Those of "cluster" run together
   --file PATH     the package to test (default: one that is built from the server binary)
   --jobs N        checks that run at the same time (default: 3)`,
 );
-const groups = Object.entries({ process: processChecks, disk: diskChecks, init: initChecks });
+const groups = Object.entries({ process: processChecks, disk: diskChecks, init: initChecks, package: packageChecks, runbook: runbookChecks });
 const names = groups.flatMap(([group, checks]) => Object.keys(checks).map((title) => `${group}: ${title}`));
 const selected = select(["cluster", ...names], options.only);
 if (options.inside === undefined) process.exit(await runInNamespaces(dir, binary, options.file));
@@ -44,6 +46,10 @@ for (const [group, checks] of groups) {
     if (selected.includes(name)) jobs.push(() => report.check(name, onNewHost, 420_000));
   }
 }
+
+const withoutSystemd = "package: is installed, enabled and purged on a minimal Debian without systemd";
+if (filter.test(withoutSystemd))
+  jobs.push(() => report.check(withoutSystemd, () => checkWithoutSystemd(lab), 420_000));
 
 async function runJobs(): Promise<void> {
   for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) await job();
