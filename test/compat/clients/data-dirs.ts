@@ -140,14 +140,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
     await etcdServer.stop();
     await assertEtcdRejects("own", flags);
     assert.ok(readdirSync(join(walDir, "etclite")).length > 0);
-    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), [
-      "id",
-      "lock",
-      "snap",
-      "snapshots",
-      "store",
-      "wal",
-    ]);
+    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), ["id", "lock", "snap", "store", "wal"]);
   });
 }
 
