@@ -165,6 +165,22 @@ describe("watches through the proxy", () => {
     });
   });
 
+  it("report the current revision to a progress request that directly follows their creation", async () => {
+    await withProxy([], async ({ client }) => {
+      const first = await set(client, "other", "1");
+      // An event proves that the upstream stream is open.
+      const { stream } = await openWatch(client, { key: bytes("other"), start_revision: first });
+      await events(stream, 1);
+      const last = await set(client, "other", "2");
+      await events(stream, 1);
+
+      stream.send({ create_request: { key: bytes("k"), start_revision: first } });
+      stream.send({ progress_request: {} });
+      assert.ok((await next(stream)).created);
+      assert.equal((await next(stream)).header?.revision, last);
+    });
+  });
+
   it("start after the revision in their created response", async () => {
     await withProxy([], async ({ client, direct }) => {
       const before = await set(direct, "k", "1");

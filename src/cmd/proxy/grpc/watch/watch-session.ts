@@ -88,8 +88,8 @@ export class WatchSession {
   #resumeTimer: ReturnType<typeof setTimeout> | undefined;
   #progressTimer: ReturnType<typeof setInterval> | undefined;
   /**
-   * The progress request in flight. Its response covers only the broadcasts that were live when it was first
-   * sent.
+   * The progress request in flight. The server handles requests in order, so its response covers only the
+   * broadcasts whose create requests preceded it.
    */
   #progressRequest: { readonly broadcasts: ReadonlySet<UpstreamWatch>; atMs: number } | undefined;
   /** Clients that wait for progress, with the time of their request. */
@@ -178,7 +178,7 @@ export class WatchSession {
     if (this.#progressRequest !== undefined && now - this.#progressRequest.atMs < progressRetryMs) return;
     // Keep the original set: a late response to an earlier request must not be applied to newer watches.
     this.#progressRequest = {
-      broadcasts: this.#progressRequest?.broadcasts ?? new Set(this.#live.values()),
+      broadcasts: this.#progressRequest?.broadcasts ?? new Set(this.#broadcasts),
       atMs: now,
     };
     this.#send({ progress_request: {} });
