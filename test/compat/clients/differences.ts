@@ -69,6 +69,7 @@ const checks: Readonly<Record<string, (world: World) => Promise<void>>> = {
     for (const command of commands) await ctl.ok([...command.split(" "), `--user=root:${password}`]);
     await client.put("app/key").value("1");
     await event;
+    await watcher.cancel();
   },
 
   async "a watcher that is behind receives every event in order"({ connect }) {
@@ -81,6 +82,7 @@ const checks: Readonly<Record<string, (world: World) => Promise<void>>> = {
     watcher.on("put", ({ key }) => received.push(String(key)));
     await eventually("the watcher has caught up", async () => received.length >= keys.length);
     assert.deepEqual(received, keys);
+    await watcher.cancel();
   },
 
   async "one promotion of a new learner succeeds with a large store"({ binary, dir, server, ctl, connect }) {

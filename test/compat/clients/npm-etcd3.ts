@@ -4,11 +4,16 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { etcd3Installation } from "../../framework/tools.ts";
 
+interface Watcher extends EventEmitter {
+  /** `Etcd3.close` does not stop a watcher, whose attempts to reconnect keep the process alive. */
+  cancel(): Promise<void>;
+}
+
 interface WatchBuilder {
   prefix(prefix: string): WatchBuilder;
   startRevision(revision: string): WatchBuilder;
-  watcher(): EventEmitter;
-  create(): Promise<EventEmitter>;
+  watcher(): Watcher;
+  create(): Promise<Watcher>;
 }
 
 /** The methods that the checks use. */
