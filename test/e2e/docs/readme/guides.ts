@@ -52,7 +52,7 @@ etclite ctl --user root:new user list`;
   return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
 }
 
-/** Stand-ins for the commands of a Debian host, and a configuration file. The deb suite runs the restores on the real package. */
+/** Stand-ins for the commands of a Debian host, and a configuration file. The systemd suite runs the restores on the real package. */
 const debianHost = `mkdir -p etc lib/data backups
 cat > etc/etclite.yml <<END
 data-dir: lib/data
