@@ -83,7 +83,7 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(jq --raw-output .version package.json)"
       - run: |
           sudo apt-get update
-          sudo apt-get install --yes docker-compose podman
+          sudo apt-get install --yes debootstrap debian-archive-keyring systemd-container docker-compose podman
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           pattern: linux-*
@@ -96,6 +96,7 @@ jobs:
           path: dist/release
           if-no-files-found: error
       - run: npm run compile -- --no-aot # a suite does not start without dist/etclite
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- systemd --file dist/release/*_amd64.deb --only '^(package|runbook)'
       - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- docker --image dist/release/*-image-linux-amd64.tar
 
   # The suites run many third-party tools as root, so this job has no access to the key, and passes on only its report.

@@ -27,9 +27,16 @@ const { options, binary, dir } = setUpSuite(
   --file PATH     the package to test (default: one that is built from the server binary)
   --jobs N        checks that run at the same time (default: 3)`,
 );
-const groups = Object.entries({ process: processChecks, disk: diskChecks, init: initChecks, package: packageChecks, runbook: runbookChecks });
+const groups = Object.entries({
+  process: processChecks,
+  disk: diskChecks,
+  init: initChecks,
+  package: packageChecks,
+  runbook: runbookChecks,
+});
 const names = groups.flatMap(([group, checks]) => Object.keys(checks).map((title) => `${group}: ${title}`));
-const selected = select(["cluster", ...names], options.only);
+const withoutSystemd = "package: is installed, enabled and purged on a minimal Debian without systemd";
+const selected = select(["cluster", ...names, withoutSystemd], options.only);
 if (options.inside === undefined) process.exit(await runInNamespaces(dir, binary, options.file));
 
 const lab = await enterLab(options.inside);
@@ -47,8 +54,7 @@ for (const [group, checks] of groups) {
   }
 }
 
-const withoutSystemd = "package: is installed, enabled and purged on a minimal Debian without systemd";
-if (filter.test(withoutSystemd))
+if (selected.includes(withoutSystemd))
   jobs.push(() => report.check(withoutSystemd, () => checkWithoutSystemd(lab), 420_000));
 
 async function runJobs(): Promise<void> {
