@@ -4,7 +4,11 @@
  */
 
 import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
-import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-grpc";
+import {
+  convertLegacyOtlpGrpcOptions,
+  createOtlpGrpcExportDelegate,
+} from "@opentelemetry/otlp-grpc-exporter-base";
+import { ProtobufTraceSerializer, TraceExporterMetricsHelper } from "@opentelemetry/otlp-transformer";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import {
   AlwaysOffSampler,
@@ -15,6 +19,7 @@ import {
 } from "@opentelemetry/sdk-trace-base";
 import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
+import { joinInt64s, splitInt64 } from "./span-int64.ts";
 
 export interface SpanExporterOptions {
   /** `host:port`. */
@@ -26,7 +31,7 @@ export interface SpanExporterOptions {
   readonly samplingRatePerMillion: number;
 }
 
-type Attributes = Readonly<Record<string, string | number | boolean>>;
+type Attributes = Readonly<Record<string, string | number | bigint | boolean>>;
 
 const million = 1_000_000;
 /** Maximum time to flush the remaining spans at shutdown. */
@@ -55,7 +60,7 @@ export class SpanExporter {
       samplingRatePerMillion > 0
         ? new TraceIdRatioBasedSampler(samplingRatePerMillion / million)
         : new AlwaysOffSampler();
-    const exporter = new OTLPTraceExporter({ url: `http://${address}` });
+    const exporter = createOtlpExporter(address);
     this.#provider = new BasicTracerProvider({
       resource: resourceFromAttributes({ "service.name": serviceName, ...instance }),
       sampler: new ParentBasedSampler({ root }),
@@ -67,7 +72,8 @@ export class SpanExporter {
   startSpan(name: string, traceparent: string | undefined, attributes: Attributes): ExportedSpan | undefined {
     const parent = parentOf(traceparent);
     const context = parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT;
-    const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER, attributes }, context);
+    const options = { kind: SpanKind.SERVER, attributes: sdkAttributes(attributes) };
+    const span = this.#tracer.startSpan(name, options, context);
     return span.isRecording() ? new ExportedSpan(this.#tracer, span) : undefined;
   }
 
@@ -78,6 +84,33 @@ export class SpanExporter {
     await Promise.race([this.#provider.shutdown().catch(() => {}), late.promise]);
     timer.cancel();
   }
+}
+
+/** Assembles the SDK's gRPC exporter from its components, because OTLPTraceExporter accepts no serializer. */
+function createOtlpExporter(address: string) {
+  const serializer: typeof ProtobufTraceSerializer = {
+    ...ProtobufTraceSerializer,
+    serializeRequest(spans) {
+      const request = ProtobufTraceSerializer.serializeRequest(spans);
+      return request && joinInt64s(request);
+    },
+  };
+  return createOtlpGrpcExportDelegate(
+    convertLegacyOtlpGrpcOptions({ url: `http://${address}` }, "TRACES"),
+    serializer,
+    "otlp_grpc_span_exporter",
+    TraceExporterMetricsHelper,
+    undefined,
+    "TraceExportService",
+    "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+  );
+}
+
+function sdkAttributes(attributes: Attributes) {
+  const entries = Object.entries(attributes).map(
+    ([name, value]) => [name, typeof value === "bigint" ? splitInt64(value) : value] as const,
+  );
+  return Object.fromEntries(entries);
 }
 
 class ExportedSpan {
@@ -91,7 +124,8 @@ class ExportedSpan {
 
   child(name: string, attributes: Attributes): ExportedSpan {
     const context = trace.setSpan(ROOT_CONTEXT, this.#span);
-    return new ExportedSpan(this.#tracer, this.#tracer.startSpan(name, { attributes }, context));
+    const span = this.#tracer.startSpan(name, { attributes: sdkAttributes(attributes) }, context);
+    return new ExportedSpan(this.#tracer, span);
   }
 
   event(name: string): void {

@@ -4,6 +4,7 @@
  */
 
 import { type EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { decodeLeaseId } from "../../codec/lease.ts";
 import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf } from "../../codec/services.ts";
 import { decodeWatchRequest, type WatchCreateRequest } from "../../codec/watch.ts";
@@ -19,7 +20,7 @@ import type {
 } from "../../transport/grpc.ts";
 import { services } from "./services.ts";
 
-type SpanAttributes = Readonly<Record<string, string | number | boolean>>;
+type SpanAttributes = Readonly<Record<string, string | number | bigint | boolean>>;
 
 interface CallSpan {
   child(name: string, attributes: SpanAttributes): CallSpan;
@@ -59,7 +60,9 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
         if (!span) return handler.open(call);
         const tracedCall = new TracedCall(call, span, undefined);
         const requests = handler.open(tracedCall);
-        return path === "/etcdserverpb.Watch/Watch" ? tracedWatches(requests, tracedCall) : requests;
+        if (path === "/etcdserverpb.Watch/Watch") return tracedWatches(requests, tracedCall);
+        if (path === "/etcdserverpb.Lease/LeaseKeepAlive") return tracedRenewals(requests, tracedCall);
+        return requests;
       },
     };
   }
@@ -92,6 +95,18 @@ function tracedWatches(requests: StreamRequests, call: TracedCall): StreamReques
       const request = attempt(() => decodeWatchRequest(message));
       if (request?.kind === "create" && ++count <= tracedWatchesMax)
         call.startSpan("watch", watchOf(request.create));
+      requests.onMessage(message);
+    },
+    onHalfClose: () => requests.onHalfClose(),
+  };
+}
+
+/** Starts a span for each renewal. Renewals get their responses in request order. */
+function tracedRenewals(requests: StreamRequests, call: TracedCall): StreamRequests {
+  return {
+    onMessage(message) {
+      const id = attempt(() => decodeLeaseId(message));
+      if (id !== undefined) call.startSpanUntilResponse("lease_renew", { id });
       requests.onMessage(message);
     },
     onHalfClose: () => requests.onHalfClose(),
@@ -158,6 +173,9 @@ function operationOf(
   };
 }
 
+/** Maximum number of spans per call that wait for a response. Beyond that, spans end early. */
+const awaitingResponseMax = 1000;
+
 /** Wraps a call to end its spans when it completes. */
 class TracedCall implements GrpcCall {
   readonly #call: GrpcCall;
@@ -165,6 +183,8 @@ class TracedCall implements GrpcCall {
   readonly #operation: CallSpan | undefined;
   readonly #isProposed: boolean;
   readonly #children: CallSpan[] = [];
+  /** The spans of the stream's requests that have no response yet, oldest first. */
+  readonly #awaitingResponse: CallSpan[] = [];
   #isEnded = false;
   readonly startMessage: GrpcCall["startMessage"];
   readonly writeInBatches: GrpcCall["writeInBatches"];
@@ -193,12 +213,20 @@ class TracedCall implements GrpcCall {
       (this.#operation ?? this.#span).event("Receive raft result");
     this.#operation?.end();
     for (const span of this.#children) span.end();
+    for (const span of this.#awaitingResponse.splice(0)) span.end();
     this.#span.end(code, message);
   }
 
   /** Starts a child span that ends with the call. */
   startSpan(name: string, attributes: SpanAttributes): void {
     if (!this.#isEnded) this.#children.push(this.#span.child(name, attributes));
+  }
+
+  /** Starts a child span that ends with the response to the current request, on a stream with one response for each. */
+  startSpanUntilResponse(name: string, attributes: SpanAttributes): void {
+    if (this.#isEnded) return;
+    if (this.#awaitingResponse.length === awaitingResponseMax) this.#awaitingResponse.shift()?.end();
+    this.#awaitingResponse.push(this.#span.child(name, attributes));
   }
 
   get path(): string {
@@ -240,6 +268,7 @@ class TracedCall implements GrpcCall {
     this.#call.sendHeaders();
   }
   write(message: Uint8Array): boolean {
+    this.#awaitingResponse.shift()?.end();
     return this.#call.write(message);
   }
   writeSharedPayload(head: Uint8Array, news: readonly Uint8Array[]): boolean {

@@ -109,7 +109,7 @@ export type Outcome<Result> =
   | { readonly steps: Steps<Result>; readonly errorAfterSteps?: EtcdError | undefined };
 
 /** Log or span attributes of a request. Store keys are given as bytes. */
-export type RequestAttributes = Readonly<Record<string, string | number | boolean | Uint8Array>>;
+export type RequestAttributes = Readonly<Record<string, string | number | bigint | boolean | Uint8Array>>;
 
 interface SlowTrace {
   readonly operation: string;

@@ -269,7 +269,10 @@ describe("a running server", () => {
       }
       const backups = filesIn(join(dir, "backup"));
       for (const [path, text] of [...backups, ...filesIn(join(dir, "audit"))]) outputs.set(path, text);
-      outputs.set("server log", server.log()).set("traces", JSON.stringify(collector.spans));
+      const traces = JSON.stringify(collector.spans, (_, value) =>
+        typeof value === "bigint" ? `${value}` : value,
+      );
+      outputs.set("server log", server.log()).set("traces", traces);
 
       assert.ok(
         backups.some(([, text]) => text.startsWith("etclbak") && text.includes("alice")),

@@ -16,7 +16,7 @@ export interface ReceivedSpan {
   readonly resource: Readonly<Record<string, unknown>>;
 }
 
-type Fields = Map<number, (Uint8Array | number)[]>;
+type Fields = Map<number, (Uint8Array | bigint)[]>;
 
 export class Collector {
   readonly spans: ReceivedSpan[] = [];
@@ -77,7 +77,7 @@ function spanOf(span: Fields, resource: ReceivedSpan["resource"]): ReceivedSpan 
     name: text(span, 5),
     attributes: attributesOf(span, 9),
     events: messages(span, 11).map((event) => text(event, 2)),
-    status: (messages(span, 15)[0]?.get(3)?.[0] as number | undefined) ?? 0,
+    status: Number(messages(span, 15)[0]?.get(3)?.[0] ?? 0),
     resource,
   };
 }
@@ -88,8 +88,8 @@ function fieldsOf(bytes: Uint8Array): Fields {
   while (reader.more()) {
     const tag = reader.tag();
     const kind = tag % 8;
-    let value: Uint8Array | number = 0;
-    if (kind === 0) value = reader.uint();
+    let value: Uint8Array | bigint = 0n;
+    if (kind === 0) value = reader.bigInt();
     else if (kind === 2) value = reader.bytesField();
     else reader.skip(tag);
     const field = Math.floor(tag / 8);
@@ -112,7 +112,7 @@ function attributesOf(fields: Fields, field: number): Record<string, unknown> {
   const all: Record<string, unknown> = {};
   for (const pair of messages(fields, field)) {
     const value = messages(pair, 2)[0] ?? new Map();
-    if (value.has(2)) all[text(pair, 1)] = value.get(2)?.[0] === 1;
+    if (value.has(2)) all[text(pair, 1)] = value.get(2)?.[0] === 1n;
     else all[text(pair, 1)] = value.get(3)?.[0] ?? text(value, 1);
   }
   return all;

@@ -15,6 +15,8 @@ import { Collector, type ReceivedSpan } from "./collector.ts";
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parentId = "b7ad6b7169203331";
+/** A double cannot hold this ID. */
+const leaseId = 2n ** 62n + 77n;
 /** The number of top-level spans that the calls below produce. */
 const calls = 8;
 
@@ -56,7 +58,7 @@ describe("distributed tracing", () => {
       body: JSON.stringify({ key: base64("p") }),
     });
     await postJson(server.clientPort, "/v3/auth/user/add", { name: "u", password: "p" });
-    await httpPost(server.clientPort, "/v3/lease/revoke", JSON.stringify({ ID: "77" }));
+    await httpPost(server.clientPort, "/v3/lease/revoke", JSON.stringify({ ID: String(leaseId) }));
     const watching = await fetch(`${server.url}/v3/watch`, {
       method: "POST",
       body: JSON.stringify({ create_request: { key: base64("w"), range_end: base64("\0"), prev_kv: true } }),
@@ -94,7 +96,7 @@ describe("distributed tracing", () => {
   it("uses etcd's attribute names", () => {
     const [range] = named("range");
     const { range_begin, limit, count_only } = range!.attributes;
-    assert.deepEqual({ range_begin, limit, count_only }, { range_begin: "k", limit: 7, count_only: false });
+    assert.deepEqual({ range_begin, limit, count_only }, { range_begin: "k", limit: 7n, count_only: false });
     const txn = named("txn")[0]!.attributes;
     assert.deepEqual(
       [txn["compare_first_key"], txn["success_first_key"], txn["success_first_type"], txn["read_only"]],
@@ -115,7 +117,7 @@ describe("distributed tracing", () => {
     const events = ["Send raft proposal", "Receive raft result"];
     assert.deepEqual(named("etcdserverpb.Auth/UserAdd")[0]?.events, events);
     const [revoke] = named("lease_revoke");
-    assert.equal(revoke?.attributes["id"], "77");
+    assert.equal(revoke?.attributes["id"], leaseId);
   });
 
   it("records the status of a failed call", () => {

@@ -41,12 +41,13 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   span(request) {
     const { compare, success, failure } = request;
     const first = success[0];
+    const firstPut = success.find((op) => op.kind === "put");
     const isRead = isReadOnly(request);
     const attributes = {
       compare_first_key: compare[0]?.key ?? "",
-      success_first_key: keyOf(first),
-      success_first_type: first?.kind ?? "",
-      success_first_lease: first?.kind === "put" ? String(first.put.lease) : "0",
+      success_first_key: success.map(keyOf).find((key) => key.length > 0) ?? "",
+      success_first_type: first?.kind === "deleteRange" ? "delete_range" : (first?.kind ?? ""),
+      success_first_lease: firstPut?.put.lease ?? -1n,
       compare_len: compare.length,
       success_len: success.length,
       failure_len: failure.length,
@@ -134,10 +135,10 @@ function countPhases(
   }
 }
 
-function keyOf(op: RequestOp | undefined): Uint8Array | string {
-  if (op?.kind === "put") return op.put.key;
-  if (op?.kind === "range") return op.range.key;
-  return op?.kind === "deleteRange" ? op.deleteRange.key : "";
+function keyOf(op: RequestOp): Uint8Array | string {
+  if (op.kind === "put") return op.put.key;
+  if (op.kind === "range") return op.range.key;
+  return op.kind === "deleteRange" ? op.deleteRange.key : "";
 }
 
 export function txnText({ compare, success, failure }: TxnRequest): string {

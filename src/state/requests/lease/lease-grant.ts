@@ -29,5 +29,5 @@ export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   },
   describe: ({ ttlSeconds, id }) => `ttl:${ttlSeconds}-second id:${hexId(id)}`,
   trace: () => undefined,
-  span: ({ id, ttlSeconds }) => ({ name: "lease_grant", attributes: { id: String(id), ttl: ttlSeconds } }),
+  span: ({ id, ttlSeconds }) => ({ name: "lease_grant", attributes: { id, ttl: ttlSeconds } }),
 };

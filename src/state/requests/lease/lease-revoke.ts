@@ -29,7 +29,7 @@ export const leaseRevoke: RequestKind<LeaseId, RevokedKeys> = {
   },
   describe: (id) => `id:${hexId(id)}`,
   trace: () => undefined,
-  span: (id) => ({ name: "lease_revoke", attributes: { id: String(id) } }),
+  span: (id) => ({ name: "lease_revoke", attributes: { id } }),
 };
 
 /** Deletes the lease and its keys atomically: no reader sees one without the other. */
