@@ -194,26 +194,20 @@ export async function buildGoBinary(dir: string): Promise<string> {
   return target;
 }
 
-/** The packages of etcd's test suite that run servers as child processes. */
-export type EtcdSuite = "common" | "e2e";
-
-/**
- * Builds one of etcd's test packages. Returns the test binary and the directory of its certificate fixtures.
- */
-export async function etcdTests(suite: EtcdSuite): Promise<{ binary: string; fixtures: string }> {
-  const source = join(repository, "test", "tools", "etcd");
-  const binary = join(toolsDir, `etcd-${hashOf(source)}`, `${suite}.test`);
-  if (!existsSync(binary)) {
-    mkdirSync(join(binary, ".."), { recursive: true });
-    const part = `${binary}.${process.pid}`;
-    const args = ["test", "-c", "-tags=e2e", "-o", part, `go.etcd.io/etcd/tests/v3/${suite}`];
-    await mustExec("go", args, { cwd: source, timeoutMs: 900_000 });
-    renameSync(part, binary);
-  }
-  const list = await mustExec("go", ["list", "-m", "-f", "{{.Dir}}", "go.etcd.io/etcd/tests/v3"], {
-    cwd: source,
-  });
-  return { binary, fixtures: join(list.stdout.trim(), "fixtures") };
+/** Builds the tests of a Go package into `binary`, unless that exists. `source` is the directory of the go.mod. */
+export async function buildGoTests(
+  source: string,
+  pkg: string,
+  binary: string,
+  more: readonly string[] = [],
+): Promise<void> {
+  if (existsSync(binary)) return;
+  mkdirSync(join(binary, ".."), { recursive: true });
+  console.error(`building the tests of ${pkg}`);
+  const part = `${binary}.${process.pid}`;
+  const args = ["test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", ...more, "-o", part, pkg];
+  await mustExec("go", args, { cwd: source, timeoutMs: 3_600_000 });
+  renameSync(part, binary);
 }
 
 /** Builds that have been started, keyed by output path. */

@@ -1,191 +1,156 @@
-/**
- * Runs etcd's tests/common or tests/e2e, built as a test binary, against a directory of executables named
- * etcd, etcdctl and etcdutl, and compares the verdicts with the expected ones.
- */
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+/** Runs the tests of one of etcd's suites, each in its own process, and reports how they compare with the expectations. */
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { exec, mustExec } from "../../framework/exec.ts";
-import { repository } from "../../framework/paths.ts";
 import type { Report } from "../../framework/report.ts";
-import { cleanEnvironment } from "../../framework/server-process.ts";
-import { printTable } from "../../framework/table.ts";
-import { type EtcdSuite, etcdTests, tool } from "../../framework/tools.ts";
+import {
+  type Comparison,
+  compareResults,
+  type Expectation,
+  expectationOf,
+  reasonOf,
+  unknownTests,
+} from "./verdicts.ts";
 
-type Verdict = "pass" | "skip" | "fail";
+export interface EtcdTest {
+  readonly name: string;
+  /** Runs the test, and resolves to its verbose output. */
+  run(): Promise<string>;
+}
 
-/**
- * "any" marks a test whose outcome depends more on the host than on the server. "hang" marks one that is not run, because it
- * fails only after waiting for the entire `testTimeout`.
- */
-type Expected = Verdict | "any" | "hang";
-
-/**
- * Most tests take seconds and the longest in tests/e2e a minute, but some e2e tests wait forever for a log
- * line.
- */
-const testTimeout: Readonly<Record<EtcdSuite, string>> = { common: "20m", e2e: "5m" };
-
-const verdictByLabel: Readonly<Record<string, Verdict>> = { PASS: "pass", SKIP: "skip", FAIL: "fail" };
+export interface EtcdSuite {
+  readonly name: string;
+  readonly tests: readonly EtcdTest[];
+  readonly expectations: readonly Expectation[];
+  /** The number of tests that run at once. */
+  readonly concurrency: number;
+  /** Whether a test that fails unexpectedly gets a second run, after all other tests have finished. */
+  readonly rerunsAlone: boolean;
+}
 
 interface Options {
-  readonly suite: EtcdSuite;
-  readonly binary: string;
   readonly dir: string;
-  readonly report: Report;
-  readonly expectedFile: string;
-  /** Overrides `expectedFile`: the tests and subtests that must fail, each with its reason. Their siblings must not. */
-  readonly failures: Readonly<Record<string, string>>;
-  /** Selects the tests to run; all by default. */
-  readonly run: RegExp;
-  /** Binaries to use as etcdctl and etcdutl; etcd's own by default. */
-  readonly etcdctl?: string | undefined;
-  readonly etcdutl?: string | undefined;
-  /** Writes the verdicts to the expectations file. */
-  readonly update: boolean;
+  readonly report: Pick<Report, "pass" | "fail" | "skipped">;
+  /** Selects tests by their names. */
+  readonly only: RegExp;
+  readonly print?: (line: string) => void;
 }
 
-export async function runEtcdSuite(options: Options): Promise<void> {
-  const { suite } = options;
-  const { binary, fixtures } = await etcdTests(suite);
-  const layout = await prepare(options, fixtures);
-  const list = await mustExec(binary, ["-test.list", "^Test"], layout);
-  const expected = readExpected(options.expectedFile);
-  const names = list.stdout
-    .split("\n")
-    .filter((name) => /^Test\w+$/.test(name) && options.run.test(name))
-    .filter((name) => expected.get(name)?.want !== "hang");
-  const verdicts = new Map<string, Verdict>();
-  const subtests = { pass: 0, skip: 0, fail: 0 };
-  const rows: (string | number)[][] = [];
-  const logs = join(options.dir, suite, "logs");
-  mkdirSync(logs);
-  for (const name of names) {
-    const started = performance.now();
-    const args = ["-test.v", `-test.timeout=${testTimeout[suite]}`, `-test.run=^${name}$`];
-    // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
-    rmSync(join(layout.cwd, "default.etcd"), { recursive: true, force: true });
-    const run = await exec(binary, [...args, "-bin-dir", layout.bin, "-cert-dir", layout.fixtures], {
-      ...layout,
-      timeoutMs: 1_260_000,
-    });
-    writeFileSync(join(logs, `${name}.log`), run.stdout + run.stderr);
-    const verdict = verdictOf(name, run.stdout);
-    verdicts.set(name, verdict);
-    for (const [, label] of run.stdout.matchAll(/^ +--- (PASS|SKIP|FAIL): /gm))
-      subtests[verdictByLabel[label!]!]++;
-    const seconds = ((performance.now() - started) / 1000).toFixed(1);
-    const failures = Object.keys(options.failures).filter((path) => isWithin(path, name));
-    const want = failures.length > 0 ? "fail" : (expected.get(name)?.want ?? "pass");
-    const surprises = failures.length > 0 ? unexpectedVerdicts(run.stdout, failures) : [];
-    rows.push([name, verdict, want, seconds]);
-    if (surprises.length > 0) options.report.fail(name, surprises.join("\n"));
-    else if (verdict === want || want === "any" || options.update)
-      options.report.pass(name, `${verdict} (${seconds} s)`);
-    else options.report.fail(name, `expected ${want}, got ${verdict}\n${tail(run.stdout + run.stderr)}`);
-  }
-  printTable(["test", "verdict", "expected", "s"], rows);
-  const count = (wanted: Verdict) => [...verdicts.values()].filter((verdict) => verdict === wanted).length;
-  console.log(`tests: ${count("pass")} pass, ${count("skip")} skip themselves, ${count("fail")} fail`);
-  console.log(`sub-tests: ${subtests.pass} pass, ${subtests.skip} skip themselves, ${subtests.fail} fail`);
-  if (options.update) writeExpected(options.expectedFile, expected, verdicts);
-}
-
-interface TestLayout {
-  readonly bin: string;
-  readonly fixtures: string;
-  readonly cwd: string;
-  readonly env: NodeJS.ProcessEnv;
+interface TestRun extends Comparison {
+  readonly name: string;
+  readonly seconds: string;
+  readonly logFile: string;
+  /** The end of the output. */
+  readonly excerpt: string;
 }
 
 /**
- * Creates the layout that etcd's test framework expects: fixtures next to its working directory, and a
- * directory of executables.
+ * Saves each run's output in `SUITE/logs` below `dir`. Resolves to whether any run differed from the expectations, even if
+ * a second run did not.
  */
-async function prepare(options: Options, fixtures: string): Promise<TestLayout> {
-  const root = join(options.dir, options.suite);
-  const bin = join(root, "bin");
-  const cwd = join(root, "tests", options.suite);
-  const temporary = join(root, "tmp");
-  for (const dir of [bin, cwd, temporary]) mkdirSync(dir, { recursive: true });
-  const copy = join(root, "tests", "fixtures");
-  cpSync(fixtures, copy, { recursive: true });
-  await mustExec("chmod", ["-R", "u+w", copy]);
-  // One test starts a server with the example configuration file, at its path in etcd's source tree.
-  cpSync(join(repository, "etcd-config.example.yml"), join(root, "etcd.conf.yml.sample"));
-  symlinkSync(options.binary, join(bin, "etcd"));
-  symlinkSync(options.etcdctl ?? (await tool("etcdctl")), join(bin, "etcdctl"));
-  symlinkSync(options.etcdutl ?? (await tool("etcdutl")), join(bin, "etcdutl"));
-  return { bin, cwd, fixtures: copy, env: { ...cleanEnvironment(), TMPDIR: temporary } };
+export async function runEtcdSuite(suite: EtcdSuite, options: Options): Promise<boolean> {
+  const { report, only, print = console.log } = options;
+  const logsDir = join(options.dir, suite.name, "logs");
+  mkdirSync(logsDir, { recursive: true });
+
+  const names = suite.tests.map(({ name }) => name);
+  for (const path of unknownTests(names, suite.expectations))
+    report.fail(path, "is listed in expectations.ts, but etcd has no such test");
+
+  const selected = suite.tests.filter(({ name }) => only.test(name));
+  const queue: EtcdTest[] = [];
+  for (const test of selected) {
+    const expectation = expectationOf(test.name, suite.expectations);
+    if (expectation?.outcome === "omit") report.skipped(test.name, `not run: ${reasonOf(expectation)}`);
+    else queue.push(test);
+  }
+  const omittedCount = selected.length - queue.length;
+
+  const finalRuns: TestRun[] = [];
+  const toRerun: EtcdTest[] = [];
+  const runQueue = async () => {
+    for (let test = queue.shift(); test !== undefined; test = queue.shift()) {
+      const run = await runTest(test, suite.expectations, join(logsDir, logName(test, 1)));
+
+      // A busy host can make a test fail. If it can make a listed test pass, the list is wrong.
+      const mayBeDueToLoad = run.surprises.length > 0 && !run.hasUnexpectedPass;
+      if (suite.rerunsAlone && mayBeDueToLoad) {
+        print(`RERUN ${test.name}  will run again alone: ${run.surprises.join("; ")}`);
+        toRerun.push(test);
+      } else {
+        reportRun(run, "", report);
+        finalRuns.push(run);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: suite.concurrency }, runQueue));
+
+  for (const test of toRerun) {
+    const run = await runTest(test, suite.expectations, join(logsDir, logName(test, 2)));
+    reportRun(run, ", in its second run", report);
+    finalRuns.push(run);
+  }
+
+  print(`${suite.name}: ${summaryOf(finalRuns, omittedCount)}`);
+  if (toRerun.length > 0) print(`${suite.name}: ran twice: ${toRerun.map(({ name }) => name).join(", ")}`);
+
+  return toRerun.length > 0 || finalRuns.some(({ surprises }) => surprises.length > 0);
 }
 
-function verdictOf(name: string, output: string): Verdict {
-  const line = new RegExp(`^--- (PASS|SKIP|FAIL): ${name} `, "m").exec(output);
-  return verdictByLabel[line?.[1] ?? "FAIL"]!;
+const logName = ({ name }: EtcdTest, attempt: number): string =>
+  `${name.replaceAll("/", ".")}.${attempt}.log`;
+
+async function runTest(
+  test: EtcdTest,
+  expectations: readonly Expectation[],
+  logFile: string,
+): Promise<TestRun> {
+  const startedMs = performance.now();
+  const output = await test.run();
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  writeFileSync(logFile, output);
+
+  const comparison = compareResults(test.name, output, expectations);
+  const excerpt = comparison.surprises.length > 0 && !comparison.hasUnexpectedPass ? excerptOf(output) : "";
+  return { ...comparison, name: test.name, seconds, logFile, excerpt };
 }
 
-const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWith(`${parent}/`);
+function reportRun(run: TestRun, attemptNote: string, report: Options["report"]): void {
+  const { name, verdict, surprises, subtests } = run;
+  const duration = `(${run.seconds} s${attemptNote})`;
+  const reasons = run.reasons.join("; ");
+  const skippedCount = subtests.filter((subtest) => subtest.verdict === "skip").length;
 
-/** Describes each difference between the innermost tests that failed and those within `failures`. */
-function unexpectedVerdicts(output: string, failures: readonly string[]): string[] {
-  const all = [...output.matchAll(/^ *--- (PASS|SKIP|FAIL): (\S+) /gm)].map(([, label, path]) => ({
-    path: path!,
-    verdict: verdictByLabel[label!]!,
-  }));
-  const innermost = all.filter(({ path }) => !all.some((other) => other.path.startsWith(`${path}/`)));
-  const isListed = (path: string) => failures.some((failure) => isWithin(path, failure));
+  if (surprises.length > 0)
+    report.fail(name, [...surprises, `${run.logFile} ${duration}`, run.excerpt].join("\n").trimEnd());
+  else if (verdict === "skip") report.skipped(name, reasons);
+  else if (verdict === "fail") report.pass(name, `expected failure: ${reasons} ${duration}`);
+  else if (skippedCount > 0)
+    report.pass(name, `${skippedCount} of ${subtests.length} subtests skip themselves ${duration}`);
+  else report.pass(name, duration);
+}
+
+function summaryOf(runs: readonly TestRun[], omittedCount: number): string {
+  const conforming = runs.filter(({ surprises }) => surprises.length === 0);
+  const count = (wanted: Comparison["verdict"]) =>
+    conforming.filter(({ verdict }) => verdict === wanted).length;
   return [
-    ...innermost
-      .filter(({ path, verdict }) => verdict === (isListed(path) ? "pass" : "fail"))
-      .map(({ path, verdict }) => `${path}: unexpected ${verdict}`),
-    ...failures
-      .filter(
-        (failure) => !innermost.some(({ path, verdict }) => verdict === "fail" && isWithin(path, failure)),
-      )
-      .map((failure) => `${failure}: listed as a failure, but reported none`),
-  ];
+    `${count("pass")} pass`,
+    `${count("fail")} fail as expected`,
+    `${count("skip")} skip themselves`,
+    `${omittedCount} not run`,
+    `${runs.length - conforming.length} unexpected`,
+  ].join(", ");
 }
 
-interface Expectation {
-  readonly want: Expected;
-  /** The reason, including the leading `#`, or empty. */
-  readonly comment: string;
-}
+/** Subtests that did not fail, log records, and the lines of child processes, which start with a name and a PID. */
+const noise = [/--- (PASS|SKIP): /, /\{"level":|^\s*logger\.go:/, /^\S+ \(\S*\) \(\d+\): /];
 
-/** Lines of `TestName verdict`; `#` starts a comment. */
-function readExpected(file: string): Map<string, Expectation> {
-  const expected = new Map<string, Expectation>();
-  for (const line of readFileSync(file, "utf8").split("\n")) {
-    const [, name, want, comment] = /^(Test\w+) (\w+)(?: (#.*))?$/.exec(line) ?? [];
-    if (name !== undefined) expected.set(name, { want: want as Expected, comment: comment ?? "" });
-  }
-  return expected;
-}
-
-function writeExpected(
-  file: string,
-  before: ReadonlyMap<string, Expectation>,
-  verdicts: ReadonlyMap<string, Verdict>,
-): void {
-  const head = readFileSync(file, "utf8")
-    .split("\n")
-    .filter((line) => line.startsWith("#"));
-  const after = new Map(before);
-  for (const [name, verdict] of verdicts) {
-    const old = before.get(name);
-    if (old?.want !== "any")
-      after.set(name, { want: verdict, comment: old?.want === verdict ? old.comment : "" });
-  }
-  const lines = [...after]
-    .map(([name, { want, comment }]) => `${name} ${want} ${comment}`.trimEnd())
-    .toSorted();
-  writeFileSync(file, `${[...head, ...lines].join("\n")}\n`);
-}
-
-/** Returns the end of a test's output, without the passed and skipped subtests. */
-const tail = (text: string): string =>
-  text
-    .trimEnd()
-    .split("\n")
-    .filter((line) => !/--- (PASS|SKIP): /.test(line))
-    .slice(-60)
+/** Returns the end of a test's output, without the noise. */
+function excerptOf(output: string): string {
+  const lines = output.trimEnd().split("\n");
+  return lines
+    .filter((line) => !noise.some((pattern) => pattern.test(line)))
+    .slice(-40)
+    .map((line) => line.slice(0, 300))
     .join("\n");
+}

@@ -22,6 +22,8 @@ interface Options {
   /** Cases that may fail: lines of `section: title`. */
   readonly allowed: ReadonlySet<string>;
   readonly strict: boolean;
+  /** Selects the cases to report, by `section: title`. */
+  readonly only: RegExp;
 }
 
 export async function runH2spec(options: Options): Promise<void> {
@@ -35,7 +37,7 @@ export async function runH2spec(options: Options): Promise<void> {
     timeoutMs: 600_000,
   });
   if (run.timedOut) throw new Error("h2spec did not finish within 10 minutes");
-  const cases = parseJunit(readFileSync(file, "utf8"));
+  const cases = parseJunit(readFileSync(file, "utf8")).filter((c) => options.only.test(nameOf(c)));
 
   const sections = Map.groupBy(cases, (c) => c.section);
   printTable(
@@ -52,8 +54,10 @@ export async function runH2spec(options: Options): Promise<void> {
   });
 }
 
+const nameOf = (c: H2specCase): string => `${c.section}: ${c.title}`;
+
 function reportCase(c: H2specCase, { report, allowed }: Options): void {
-  const name = `${c.section}: ${c.title}`;
+  const name = nameOf(c);
   if (c.verdict === "pass") report.pass(name);
   else if (c.verdict === "skip") report.skipped(name, c.detail || "h2spec skipped it");
   else if (allowed.has(name)) report.skipped(name, "allowed failure");
