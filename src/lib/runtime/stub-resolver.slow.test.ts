@@ -180,14 +180,45 @@ describe("StubResolver", () => {
 
     const clock = new FakeClock();
     const resolver = resolverFor([server], { "resolv.conf": "options timeout:60" }, clock);
-    const first = assert.rejects(resolver.addressesOf("n."), /no such host/);
+    const first = resolver.addressesOf("n.");
     await received.promise;
     zone["n A"] = "10.0.0.1";
     await clock.advance(500);
     assert.deepEqual(await resolver.addressesOf("n."), ["10.0.0.1"]);
 
+    assert.deepEqual(await first, ["10.0.0.1"]);
+
+    // The held responses must leave before the server closes, or their queries keep the process alive.
     released.resolve();
-    await first;
+    await resolver.addressesOf("n.");
+  });
+
+  it("gives the result of a slow search to a later lookup, and then does not keep it", async (t) => {
+    const zone = { "n A": "10.0.0.1" };
+    const [firstReceived, secondReceived] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const testEnded = Promise.withResolvers<void>();
+    t.after(() => testEnded.resolve());
+
+    // Each search has two questions. The first search ends once the second has started, and the second does not end.
+    const server = await startServer(t, async (question) => {
+      const count = server.questions.length;
+      if (count === 2) firstReceived.resolve();
+      if (count === 4) secondReceived.resolve();
+
+      if (count <= 2) await secondReceived.promise;
+      else if (count <= 4) return testEnded.promise.then(() => []);
+      return serving(zone)(question);
+    });
+
+    const clock = new FakeClock();
+    const resolver = resolverFor([server], { "resolv.conf": "options timeout:5 attempts:1" }, clock);
+    void resolver.addressesOf("n.");
+    await firstReceived.promise;
+    await clock.advance(2_000);
+    assert.deepEqual(await resolver.addressesOf("n."), ["10.0.0.1"]);
+
+    zone["n A"] = "10.0.0.2";
+    assert.deepEqual(await resolver.addressesOf("n."), ["10.0.0.2"]);
   });
 
   it("shares pending queries, and blocks no file I/O while the server is silent", async (t) => {

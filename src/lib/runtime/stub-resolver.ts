@@ -40,9 +40,9 @@ const readSystemFile = (name: string): Promise<string> => readFile(`/etc/${name}
  */
 const shareMsMax = 500;
 
-interface Search {
+/** A search whose lookups have no result yet. */
+interface Search extends PromiseWithResolvers<readonly Answer[]> {
   readonly startedMs: number;
-  readonly result: Promise<readonly Answer[]>;
 }
 
 /** The records for one name and type, or the reason why there are none. */
@@ -53,8 +53,8 @@ export class StubResolver {
   readonly #read: NonNullable<StubResolverOptions["read"]>;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #servers: StubResolverOptions["servers"];
-  /** The searches in progress, which concurrent lookups of the same name share. */
-  readonly #searches = new Map<string, Search>();
+  /** By name and record types, oldest first. */
+  readonly #searches = new Map<string, readonly Search[]>();
   #queryCount = 0;
 
   constructor({ read = readSystemFile, servers, clock = systemClock }: StubResolverOptions = {}) {
@@ -103,17 +103,32 @@ export class StubResolver {
     }
   }
 
+  /**
+   * The first search for a name that finds records resolves all pending lookups of that name. A search that takes longer than its
+   * caller's dial timeout, as when the first server is silent, thereby serves the next dial.
+   */
   #share(name: string, types: readonly RecordType[]): Promise<readonly Answer[]> {
     const key = `${name} ${types}`;
+    const pending = () => this.#searches.get(key) ?? [];
     const startedMs = this.#clock.monotonicMs();
-    const running = this.#searches.get(key);
-    if (running !== undefined && startedMs - running.startedMs < shareMsMax) return running.result;
+    const latest = pending().at(-1);
+    if (latest !== undefined && startedMs - latest.startedMs < shareMsMax) return latest.promise;
 
-    const result: Search["result"] = this.#search(name, types).finally(() => {
-      if (this.#searches.get(key)?.result === result) this.#searches.delete(key);
-    });
-    this.#searches.set(key, { startedMs, result });
-    return result;
+    const search = { startedMs, ...Promise.withResolvers<readonly Answer[]>() };
+    this.#searches.set(key, [...pending(), search]);
+
+    const resolveAll = (answers: readonly Answer[]) => {
+      for (const { resolve } of pending()) resolve(answers);
+      this.#searches.delete(key);
+    };
+    const rejectOne = (error: unknown) => {
+      search.reject(error);
+      const others = pending().filter((other) => other !== search);
+      if (others.length > 0) this.#searches.set(key, others);
+      else this.#searches.delete(key);
+    };
+    this.#search(name, types).then(resolveAll, rejectOne);
+    return search.promise;
   }
 
   /** Returns the records of the first name in the search list that has any. */
