@@ -32,6 +32,8 @@ export interface ReplicatedLog {
   readonly uncommittedMs?: number;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
+  /** Whether `verifyLeader` also waits while the log is stalled. Raft confirms a leader without its WAL. */
+  readonly stallsBlockReads?: boolean;
   /** On the leader, whether any member runs etcd. Elsewhere, whether the leader does. `possible` until they have shown it. */
   readonly etcdPresence: "none" | "possible" | "seen";
   /** Whether this member cannot follow its leader, for example because its disk is full. */

@@ -220,32 +220,56 @@ describe("leases on a single member", () => {
     assert.equal(test.get("a"), undefined);
   });
 
-  it("keep their remaining or renewed TTL across a WAL stall", async () => {
+  /** Returns a server with a lease of 20 s on the key "a", 12 s after its grant. Its WAL has just stalled. */
+  async function stalledWithLease() {
     const heldWal = new HeldWal();
     const test = await startTestServer({ openWal: heldWal.open });
-    const holdFor = async (ms: number) => {
-      heldWal.isHeld = true;
-      const put = test.put("b", "1").catch(() => {});
-      await test.pass(ms);
-      heldWal.release();
-      await test.run();
-      await put;
-    };
     await test.grant(7n, 20);
     await test.put("a", "1", 7n as LeaseId);
     // By then a checkpoint records that half of the TTL has passed, so a renewal needs a log write.
     await test.pass(12_000);
-    await holdFor(60_000);
-    assert.equal(test.get("a"), "1");
-    const pause = holdFor(6_000);
-    const renewal = test.keepAlive(7n);
-    await pause;
-    assert.equal(await renewal, 20);
-    // The stall is detected only after one election timeout.
-    await test.pass(18_500);
-    assert.equal(test.get("a"), "1");
-    await test.pass(2_000);
+
+    heldWal.isHeld = true;
+    void test.put("b", "1").catch(() => {});
+    const endStall = () => {
+      heldWal.release();
+      return test.run();
+    };
+    return { test, endStall };
+  }
+
+  it("expire during a WAL stall if nobody renews them", async () => {
+    const { test, endStall } = await stalledWithLease();
+    await test.pass(9_000);
+    await endStall();
     assert.equal(test.get("a"), undefined);
+  });
+
+  it("have their full TTL after a renewal that has waited for the WAL", async () => {
+    const { test, endStall } = await stalledWithLease();
+    const renewal = test.keepAlive(7n);
+    await test.pass(6_000);
+    await endStall();
+    assert.equal(await renewal, 20);
+
+    // The waiting renewal was repeated every 500 ms.
+    await test.pass(19_400);
+    assert.equal(test.get("a"), "1");
+    await test.pass(1_100);
+    assert.equal(test.get("a"), undefined);
+  });
+
+  it("outlast a long WAL stall if their renewal is repeated after each timeout", async () => {
+    const { test, endStall } = await stalledWithLease();
+    for (let attempt = 0; attempt < 8; attempt++) {
+      const renewal = assert.rejects(test.keepAlive(7n), { message: errors.timeout.text });
+      await test.pass(8_000);
+      await renewal;
+    }
+
+    await endStall();
+    assert.equal(await test.keepAlive(7n), 20);
+    assert.equal(test.get("a"), "1");
   });
 
   it("complete all renewals of an expired lease once it is revoked", async () => {

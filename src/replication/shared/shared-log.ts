@@ -200,6 +200,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
   }
 
+  get stallsBlockReads(): boolean {
+    return true;
+  }
+
   /** There is no WAL, so this is the time for which the backend or, on the leader, the store has held up new entries. */
   get stalledMs(): number {
     const { clock, settings } = this.#options;

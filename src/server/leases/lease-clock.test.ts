@@ -7,15 +7,15 @@ const tickMs = 100;
 
 function setUp() {
   const clock = new FakeClock();
-  const wal = { stalled: false };
-  const leaseClock = new LeaseClock({ clock, tickMs, isLogStalled: () => wal.stalled });
+  const log = { stalled: false };
+  const leaseClock = new LeaseClock({ clock, tickMs, isLogStalled: () => log.stalled });
   const pass = (ms: number) => {
     for (let passed = 0; passed < ms; passed += tickMs) {
       clock.pause(tickMs);
       leaseClock.tick();
     }
   };
-  return { clock, log: wal, leaseClock, pass };
+  return { clock, log, leaseClock, pass };
 }
 
 describe("LeaseClock", () => {
@@ -30,6 +30,15 @@ describe("LeaseClock", () => {
     assert.equal(leaseClock.nowMs(), 13_000);
   });
 
+  it("follows real time in a process that runs only every 1.9 s", () => {
+    const { clock, leaseClock } = setUp();
+    for (let i = 0; i < 10; i++) {
+      clock.pause(1_900);
+      leaseClock.tick();
+    }
+    assert.equal(leaseClock.nowMs(), 19_000);
+  });
+
   it("excludes a process pause, even before the next tick", () => {
     const { clock, leaseClock, pass } = setUp();
     pass(1_000);
@@ -39,15 +48,15 @@ describe("LeaseClock", () => {
     assert.equal(leaseClock.nowMs(), 2_100);
   });
 
-  it("pauses while the WAL is stalled", () => {
-    const { log: wal, leaseClock, pass } = setUp();
+  it("pauses while the log confirms no renewal", () => {
+    const { log, leaseClock, pass } = setUp();
     pass(1_000);
-    wal.stalled = true;
+    log.stalled = true;
     pass(tickMs);
     const pausedAtMs = leaseClock.nowMs();
     pass(60_000);
     assert.equal(leaseClock.nowMs(), pausedAtMs);
-    wal.stalled = false;
+    log.stalled = false;
     pass(tickMs);
     pass(1_000);
     assert.equal(leaseClock.nowMs(), pausedAtMs + 1_000);

@@ -43,7 +43,10 @@ export interface LeaseManagerOptions {
   readonly clock: Clock;
   readonly settings: Timing & Pick<EtcdServerSettings, "etcdUsesCheckpoints">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly log: Pick<ReplicatedLog, "verifyLeader" | "leader" | "term" | "stalledMs" | "etcdPresence">;
+  readonly log: Pick<
+    ReplicatedLog,
+    "verifyLeader" | "leader" | "term" | "stalledMs" | "stallsBlockReads" | "etcdPresence"
+  >;
   readonly revocations: CommittedRevocations;
   readonly logger: Logger;
   readonly proposer: Pick<Proposer, "propose" | "proposeHere">;
@@ -87,7 +90,7 @@ export class LeaseManager {
   constructor(options: LeaseManagerOptions) {
     this.#options = options;
     const { clock, settings, log } = options;
-    const isLogStalled = () => log.stalledMs > electionTimeoutMs(settings);
+    const isLogStalled = () => log.stallsBlockReads === true && log.stalledMs > electionTimeoutMs(settings);
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });
   }
 
@@ -149,6 +152,7 @@ export class LeaseManager {
     revocations.scan();
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
+    this.#renewWaiting();
     this.#revokeExpired(nowMs);
     if (this.#mayCheckpoint) this.#checkpoint(nowMs);
   }
@@ -302,6 +306,14 @@ export class LeaseManager {
     const count = this.#resetBatch.push(reset);
     if (count === checkpointsPerEntry) this.#proposeResets();
     else if (count === 1) this.#options.clock.nextIteration(() => this.#proposeResets());
+  }
+
+  /** A renewal that waits for a slow log keeps its lease alive, because its client counts the TTL from the response. */
+  #renewWaiting(): void {
+    const { lessor, clock } = this.#options;
+    if (this.#resets.size === 0) return;
+
+    forEachYielding([...this.#resets.keys()], clock, (id) => lessor.renew(id, this.nowMs()));
   }
 
   #proposeResets(): void {

@@ -129,7 +129,7 @@ describe("an idle cluster", () => {
     await cluster.run(5_000);
 
     leader.clock!.freeze();
-    await cluster.run(2_000);
+    await cluster.run(2_500);
     leader.clock!.thaw();
 
     const leftMs = await durationOf(cluster, "the expiry", () => leader.server!.lessor.size === 0);
