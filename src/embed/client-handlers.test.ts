@@ -53,3 +53,16 @@ it("health checks wait for startup and fail during shutdown", async () => {
     await server.stop();
   }
 });
+
+it("an absent member reports no leader, so that etcd's alert rules fire", async (t) => {
+  const { server } = await startTestServer({ clock: systemClock });
+  t.after(() => server.stop());
+  const [logger, metrics] = [silentLogger, new Metrics()];
+  const config = configFromObject({ storageBackend: "memory" });
+  const diskMonitor = new DiskSpaceMonitor(systemClock, logger, []);
+  createClientHandlers({ config, logger, server, data: { diskMonitor }, metrics });
+  assert.match(metrics.expose(), /^etcd_server_has_leader 1$/m);
+
+  server.availability.absence = "disk-full";
+  assert.match(metrics.expose(), /^etcd_server_has_leader 0$/m);
+});

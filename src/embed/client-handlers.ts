@@ -172,7 +172,8 @@ function gaugesOf(server: EtcdServer) {
     backendSizes: () => server.machine.storage.backend.sizes(),
     memberId: formatId(server.cluster.localId),
     quotaBackendBytes: quotaBytes(server.settings),
-    hasLeader: () => server.hasLeader,
+    // etcd would have exited in place of an absent member, and its alert rules know no other sign.
+    hasLeader: () => server.hasLeader && server.availability.absence === undefined,
     isLeader: () => server.isLeader,
     isLearner: () => server.cluster.isLearner,
     committed: () => server.log.commitIndex,

@@ -15,6 +15,7 @@ import { problemOf } from "../lib/problems.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { KnownMember } from "../server/known-members.ts";
 import { ServingPeers } from "../server/members/absence.ts";
+import { registerMissingLeader } from "../state/metrics/server-metrics.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
@@ -60,6 +61,7 @@ export async function serveHalted(
     `etclite: member halted by corruption (see its log); ${remedy}`,
   );
   const metrics = new Metrics();
+  registerMissingLeader(metrics);
   registerCorruptionMetric(metrics, () => true);
   registerProblemMetric(metrics, () => [problemOf({ kind: "corruption", text: error.message })]);
   const fetchMetrics = createMetricsHandler({

@@ -6,6 +6,7 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { problemOf } from "../lib/problems.ts";
+import { registerMissingLeader } from "../state/metrics/server-metrics.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { fixturesDirOf } from "./fixtures-dir.ts";
 import { openPorts, type Ports } from "./listen.ts";
@@ -31,6 +32,7 @@ export async function openStartupProbes(
   const fixturesDir = await fixturesDirOf(config);
   const tls = usesTls ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const exposed = metrics ? new Metrics().include(metrics) : new Metrics();
+  registerMissingLeader(exposed);
   registerProblemMetric(exposed, () => [problemOf({ kind: "no-response", text: "has not started" })]);
   const fetchMetrics = createMetricsHandler({
     metrics: exposed,

@@ -217,17 +217,23 @@ export interface GaugeSource {
   alarms(): readonly { readonly memberId: string; readonly type: string }[];
 }
 
+const hasLeaderGauge = [
+  "etcd_server_has_leader",
+  "Whether or not a leader exists. 1 is existence, 0 is not.",
+] as const;
+
+/** For a process without a server, in whose place etcd would have exited. etcd's alert rules then fire. */
+export function registerMissingLeader(metrics: Metrics): void {
+  metrics.observed("gauge", ...hasLeaderGauge, () => 0);
+}
+
 /** Gauges that are computed on each scrape. */
 const observed: readonly (readonly [
   name: string,
   help: string,
   read: (source: GaugeSource) => number | boolean,
 ])[] = [
-  [
-    "etcd_server_has_leader",
-    "Whether or not a leader exists. 1 is existence, 0 is not.",
-    (from) => from.hasLeader(),
-  ],
+  [...hasLeaderGauge, (from) => from.hasLeader()],
   [
     "etcd_server_is_leader",
     "Whether or not this member is a leader. 1 if is, 0 otherwise.",

@@ -1,4 +1,5 @@
 /** A halted member closes its client port while a peer serves, and otherwise reports its error there. */
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -81,6 +82,7 @@ it("a halted member is absent while a peer serves, and open once all have halted
 
     for (const member of cluster.members)
       await eventually(`${member.name} reports its error`, () => reportsHalt(member), despiteErrors);
+    assert.match((await httpGet(first.clientPort, "/metrics")).body, /^etcd_server_has_leader 0$/m);
   } finally {
     if (squatter.listening) squatter.close();
     await cluster.close();
