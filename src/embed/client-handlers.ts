@@ -18,7 +18,7 @@ import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { anonymousBytes } from "../lib/runtime/memory-pressure.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
-import { electionTimeoutMs, lastingMs, requestTimeoutMs } from "../replication/log.ts";
+import { requestTimeoutMs } from "../replication/log.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { quotaBytes } from "../server/server-options.ts";
@@ -109,33 +109,30 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     fetchMetrics: createMetricsHandler(http),
     authenticator: withRedirects(server, createAuthenticator(server)),
     records,
-    servesFrom: server.caughtUp.then(() => untilStartIsDecided(server)),
+    currentHold: holdsOf(server),
   };
   return { served, health };
 }
 
-/**
- * As in etcd, the first connections wait while the member is about to be ready. Clients with other endpoints then use those, and lose no
- * call if the start turns out to be slow and the ports close. A member that finds no leader serves them anyway.
- */
-function untilStartIsDecided(server: EtcdServer): Promise<void> {
-  const { availability, clock, settings } = server;
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const check = () => {
-    if (availability.impairment !== "starting") resolve();
-  };
-  availability.watch(check);
-  check();
+/** Connections wait until the member has replayed its log, and then whenever `Availability` holds them. */
+function holdsOf({ availability, caughtUp }: EtcdServer): () => Promise<void> | undefined {
+  let hasReplayed = false;
+  let hold: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
 
-  const timers = [
-    clock.after(electionTimeoutMs(settings), () => {
-      if (!server.hasLeader) resolve();
-    }),
-    clock.after(2 * lastingMs(settings), resolve),
-  ];
-  return promise.then(() => {
-    for (const timer of timers) timer.cancel();
+  const update = () => {
+    if (!hasReplayed || availability.holdsConnections) {
+      hold ??= Promise.withResolvers();
+      return;
+    }
+    hold?.resolve();
+    hold = undefined;
+  };
+  availability.watch(update);
+  void caughtUp.then(() => {
+    hasReplayed = true;
+    update();
   });
+  return () => hold?.promise;
 }
 
 function registerMemoryMetrics(metrics: Metrics, config: Config): void {

@@ -91,7 +91,6 @@ export async function serveHalted(
     fetch,
     fetchMetrics,
     records: new CallRecords(routes.keys()),
-    servesFrom: Promise.resolve(),
   };
   const tls = await openTls(config, logger, await fixturesDirOf(config));
   const dialSettings = dialSettingsOf({

@@ -12,7 +12,7 @@ import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes, type OriginCheck }
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
 import { probeListen } from "../transport/listen/bind.ts";
-import { RpcServer, type TransportObserver } from "../transport/rpc-server.ts";
+import { type ListenSettings, RpcServer, type TransportObserver } from "../transport/rpc-server.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { announce, ClientPorts } from "./client-ports.ts";
 import { http2Debug } from "./http2-debug.ts";
@@ -29,8 +29,8 @@ export interface ClientHandlers {
   readonly authenticator?: Authenticator;
   /** Per-method call statistics, for gRPC and all other protocols. */
   readonly records: CallRecords;
-  /** Client connections wait until this resolves. Connections to `--listen-metrics-urls` do not. */
-  readonly servesFrom: Promise<void>;
+  /** Holds new client connections, but not those to `--listen-metrics-urls`. */
+  readonly currentHold?: ListenSettings["currentHold"];
 }
 
 export interface Ports {
@@ -100,7 +100,7 @@ export async function openPorts(
   const hrefsOf = (urls: readonly EtcdUrl[]) => urls.map(({ href }) => href);
   const clientPorts = new ClientPorts({
     logger,
-    settings: { ...settings, servesFrom: handlers.servesFrom },
+    settings: { ...settings, currentHold: handlers.currentHold },
     groups: [
       { server: clients, urls: hrefsOf(config.listenClientUrls), what: "client" },
       {

@@ -45,7 +45,6 @@ export async function openStartupProbes(
     fetch: fetchMetrics,
     fetchMetrics,
     records: new CallRecords([]),
-    servesFrom: Promise.resolve(),
   };
   const metricsOnly = { ...config, listenClientUrls: [], listenClientHttpUrls: [] };
   return openPorts(metricsOnly, logger, served, tls);

@@ -56,6 +56,11 @@ export class Availability {
   impairment: Impairment | undefined;
   /** Why this member is not ready. Undefined unless an impairment has outlasted an election. */
   problem: string | undefined;
+  /**
+   * Whether new client connections wait, as they do until an etcd member has started. Clients with other endpoints then use those, and
+   * a TCP probe succeeds. A starting member that finds no leader serves them instead.
+   */
+  holdsConnections = false;
   readonly #options: AvailabilityOptions;
   readonly #listeners: (() => void)[] = [];
   /** Set while this member has a reason to be absent. */
@@ -79,7 +84,7 @@ export class Availability {
     return this.#options.log.leader !== noMember && this.#peers === undefined && !this.#isBehind;
   }
 
-  /** Calls `listener` whenever `absence`, `impairment` or `problem` has changed. It must not call into the log. */
+  /** Calls `listener` whenever `absence`, `impairment`, `problem` or `holdsConnections` has changed. It must not call into the log. */
   watch(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -106,7 +111,7 @@ export class Availability {
 
   /** Call after a change of the leader, the membership or `fault`. */
   update(): void {
-    const { settings, clock } = this.#options;
+    const { log, settings, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     if (!this.#isBehind) this.#startedMs ??= nowMs;
 
@@ -116,12 +121,19 @@ export class Availability {
 
     const isConfirmed = (absence ?? this.problem) !== undefined || this.ageMs >= electionTimeoutMs(settings);
     const problem = impairment !== undefined && isConfirmed ? impairments[impairment] : undefined;
-    if (absence === this.absence && impairment === this.impairment && problem === this.problem) return;
+
+    const mayCatchUp = log.leader !== noMember || log.leaderAgeMs < electionTimeoutMs(settings);
+    const holdsConnections = impairment === "starting" && mayCatchUp;
+
+    const isSameVerdict =
+      absence === this.absence && impairment === this.impairment && problem === this.problem;
+    if (isSameVerdict && holdsConnections === this.holdsConnections) return;
 
     if (problem !== this.problem) this.#log(problem);
     this.absence = absence;
     this.impairment = impairment;
     this.problem = problem;
+    this.holdsConnections = holdsConnections;
     for (const listener of this.#listeners) listener();
   }
 
@@ -145,7 +157,7 @@ export class Availability {
   }
 
   #reasonToLeave(nowMs: number): AbsenceReason | undefined {
-    const { log, settings } = this.#options;
+    const { settings } = this.#options;
     const fault = this.#options.fault();
     if (fault !== undefined) {
       this.#faultMs = nowMs;
@@ -155,10 +167,8 @@ export class Availability {
     // A fault that comes and goes must not move the ports each time.
     if (this.absence !== undefined && nowMs - this.#faultMs < lastingMs(settings)) return this.absence;
 
-    const hasLastingLeader = log.leader !== noMember && log.leaderAgeMs >= lastingMs(settings);
-    const isSlowStart = this.#startedMs === undefined && hasLastingLeader;
     const isReturning = this.absence !== undefined && this.#isBehind;
-    return isSlowStart || isReturning ? "catching-up" : undefined;
+    return isReturning ? "catching-up" : undefined;
   }
 
   #currentImpairment(): Impairment | undefined {

@@ -13,10 +13,12 @@ import { grpcMessages, RawClient } from "./testing/raw-client.ts";
 import { TestServer, testRoutes } from "./testing/test-server.ts";
 import { unaryPath } from "./testing/with-client.ts";
 
-it("holds early connections until servesFrom resolves", async () => {
+it("holds early connections until the hold ends", async () => {
   const test = await TestServer.start();
   const opening = Promise.withResolvers<void>();
-  const [listener] = await test.server.listenAll(["http://127.0.0.1:0"], { servesFrom: opening.promise });
+  const [listener] = await test.server.listenAll(["http://127.0.0.1:0"], {
+    currentHold: () => opening.promise,
+  });
   const client = connect(listener!.port!, "127.0.0.1");
   client.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   let isOpen = false;

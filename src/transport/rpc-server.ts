@@ -97,8 +97,8 @@ export interface ListenSettings {
   /** TLS configuration for the secure URLs. */
   readonly tls?: TlsOptions | TlsGate | undefined;
   readonly reusePort?: boolean | undefined;
-  /** Accepted connections are not served until this promise resolves. */
-  readonly servesFrom?: Promise<void> | undefined;
+  /** @see ListenerOptions.currentHold */
+  readonly currentHold?: (() => Promise<void> | undefined) | undefined;
 }
 
 /** Serves gRPC and other HTTP requests on any number of sockets. See DESIGN.md in this directory. */
@@ -206,14 +206,14 @@ export class RpcServer implements AdmittingServer {
   /** Listens on several URLs: see `Listener.openAll`. May be called again once `shutdown` has resolved. */
   async listenAll(
     urls: readonly string[],
-    { tls, reusePort, servesFrom }: ListenSettings = {},
+    { tls, reusePort, currentHold }: ListenSettings = {},
   ): Promise<Listener[]> {
     const { timers } = this.#environment;
     this.#isStopping = false;
     this.#http1.resume();
 
     const sink = this.#createSink();
-    const options = { tls, reusePort, servesFrom, sink, timers, admission: this.admission };
+    const options = { tls, reusePort, currentHold, sink, timers, admission: this.admission };
     const opened = await Listener.openAll(urls, options);
     for (const listener of opened) this.#listeners.add(listener);
     return opened;

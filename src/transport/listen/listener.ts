@@ -39,8 +39,8 @@ export interface ListenerOptions {
   readonly timers: CoarseTimers;
   /** Timeout for the first bytes, both before and after the TLS handshake. Unlimited if omitted. */
   readonly prefaceTimeoutMs?: number;
-  /** Accepted connections are not served until this promise resolves. */
-  readonly servesFrom?: Promise<void> | undefined;
+  /** Called for each accepted connection, which waits for the returned promise, if any. A hold returns one promise while it lasts. */
+  readonly currentHold?: (() => Promise<void> | undefined) | undefined;
   /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
 }
@@ -66,7 +66,8 @@ export class Listener {
   readonly #unsubscribe: (() => void) | undefined;
   readonly #options: ListenerOptions;
   readonly #allowsPlain: boolean;
-  #isServing: boolean;
+  /** The connections that wait for a hold to end, by its promise. They are also `undecided`. */
+  readonly #held = new WeakMap<Promise<void>, Set<Socket>>();
   /** Connections whose protocol is still unknown. */
   readonly undecided: IdleSockets;
   /** Remote addresses of those connections, saved because a closed socket no longer reports its address. */
@@ -77,12 +78,6 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.undecided = new IdleSockets(options.timers);
-
-    this.#isServing = options.servesFrom === undefined;
-    void options.servesFrom?.then(() => {
-      this.#isServing = true;
-      for (const socket of this.undecided) this.#serve(socket);
-    });
 
     this.#allowsPlain = options.addresses.some(({ secure }) => !secure);
     if (options.addresses.some(({ secure }) => secure)) {
@@ -202,8 +197,29 @@ export class Listener {
     this.#track(socket, this.#unixPath ?? addressOf(socket));
     // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});
-    if (!this.#isServing) return;
 
+    const hold = this.#options.currentHold?.();
+    if (hold === undefined) this.#serveInTurn(socket);
+    else this.#serveAfter(hold, socket);
+  }
+
+  /** A hold can last for hours, so it keeps no connection that has closed. */
+  #serveAfter(hold: Promise<void>, socket: Socket): void {
+    const waiting = this.#held.get(hold) ?? new Set();
+    if (!this.#held.has(hold)) {
+      this.#held.set(hold, waiting);
+      void hold.then(() => {
+        for (const held of waiting) this.#serveInTurn(held);
+        waiting.clear();
+      });
+    }
+
+    waiting.add(socket);
+    socket.once("close", () => waiting.delete(socket));
+  }
+
+  #serveInTurn(socket: Socket): void {
+    const { admission } = this.#options;
     const done = (isServed: boolean) => {
       if (isServed && !socket.destroyed) this.#serve(socket);
       else socket.destroy();

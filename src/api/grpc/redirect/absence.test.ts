@@ -36,14 +36,29 @@ describe("the client ports", () => {
     assert.deepEqual([changes, member.queries], [[], 0]);
   });
 
-  it("close during a slow start, and open as soon as the member has caught up", async () => {
+  it("stay open during a slow start, and hold connections until the member has caught up", async () => {
     const { member, clock, changes } = observe(new FakeMember());
     member.change({ leader: 1n as MemberId, leaderAgeMs: 0 });
-    await clock.advance(3_300);
-    assert.deepEqual(changes, ["catching-up"]);
+    await clock.advance(60_000);
+    assert.deepEqual([changes, member.availability.holdsConnections], [[], true]);
 
     member.recover();
-    assert.deepEqual(changes, ["catching-up", "open"]);
+    assert.equal(member.availability.holdsConnections, false);
+  });
+
+  it("hold no connection while a starting member has found no leader for an election timeout", async () => {
+    const { member, clock } = observe(new FakeMember());
+    const holdsAfter = async (ms: number) => {
+      await clock.advance(ms);
+      return member.availability.holdsConnections;
+    };
+    assert.deepEqual([await holdsAfter(900), await holdsAfter(200)], [true, false]);
+
+    member.change({ leader: 1n as MemberId, leaderAgeMs: 0 });
+    assert.equal(await holdsAfter(10_000), true);
+
+    member.loseLeader();
+    assert.deepEqual([await holdsAfter(900), await holdsAfter(200)], [true, false]);
   });
 
   it("close as soon as a peer has responded, without waiting for a tick", async () => {
