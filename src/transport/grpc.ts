@@ -170,7 +170,12 @@ export interface SingleRequestHandler extends AdmissionTraits {
 /** A method with a stream of requests. The object returned by `open` receives them in order. */
 export interface StreamRequestHandler extends AdmissionTraits {
   readonly kind: "stream";
-  open(call: GrpcCall): { onMessage(message: Uint8Array): void; onHalfClose(): void };
+  open(call: GrpcCall): {
+    onMessage(message: Uint8Array): void;
+    onHalfClose(): void;
+    /** Called just before the member ends a stream that it can no longer serve. */
+    beforeEnd?(): void;
+  };
 }
 
 export type GrpcHandler = SingleRequestHandler | StreamRequestHandler;

@@ -1,10 +1,15 @@
 /** Checks that run before every handler: whether this member serves the method, and whether it can do so now. */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import type { GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../../transport/grpc.ts";
+import type {
+  GrpcCall,
+  GrpcHandler,
+  SingleRequestHandler,
+  StreamRequestHandler,
+} from "../../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes, RpcMethod } from "./method.ts";
-import type { RedirectingServer } from "./redirect/policy.ts";
+import { observePath, type RedirectingServer } from "./redirect/policy.ts";
 import { Redirector } from "./redirect/redirector.ts";
 
 export interface GuardedServer extends RedirectingServer {
@@ -42,15 +47,19 @@ export class RouteGuard {
     kind: Kind,
   ): SingleRequestHandler {
     const server = this.#server;
+    const serve = (call: GrpcCall, message: Uint8Array) => {
+      if (call.path === observePath) this.#redirector.monitor(call);
+      handler.onRequest(call, message);
+    };
     return {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
-        if (server.servesAll) handler.onRequest(call, message);
+        if (server.servesAll) serve(call, message);
         else if (server.auth.unavailableError) call.fail(server.auth.unavailableError);
         else if (server.isLearner && !serves(learnerServes, message))
           call.fail(errors.notSupportedForLearner());
-        else this.#redirector.admitRequest(call, message, () => handler.onRequest(call, message));
+        else this.#redirector.admitRequest(call, message, () => serve(call, message));
       },
     };
   }
@@ -66,8 +75,9 @@ export class RouteGuard {
         const isAdmitted = error === undefined && this.#redirector.admitStream(call);
         if (!isAdmitted) return { onMessage() {}, onHalfClose() {} };
 
-        this.#redirector.monitor(call);
-        return handler.open(call);
+        const sink = handler.open(call);
+        this.#redirector.monitor(call, () => sink.beforeEnd?.());
+        return sink;
       },
     };
   }

@@ -9,23 +9,7 @@ import type { Expectation } from "./verdicts.ts";
 const needsFailpoints = "needs failpoints compiled into etcd";
 
 /** etcd passes these tests. Delete the group with the bug. */
-const redirectBug: Expectation = {
-  outcome: "fail",
-  reason: 'known bug: a member without a leader redirects calls that must fail with "no leader"',
-  tests: [
-    "TestBalancerUnderNetworkPartitionWatchFollower",
-    "TestBalancerUnderNetworkPartitionWatchLeader",
-    "TestGRPCStreamRequireLeader",
-    "TestKVPutWithRequireLeader",
-    "TestGRPCRequireLeader",
-    "TestWatchWithRequireLeader",
-    "TestV3LeaseKeepAliveForwardingCatchError/catches_NoLeader_error_with_WithRequireLeader",
-    "TestV3LeaseKeepAliveForwardingCatchError/catches_NoLeader_error_without_WithRequireLeader",
-  ],
-};
-
 const integration: readonly Expectation[] = [
-  redirectBug,
   {
     outcome: "fail",
     difference: "Size of a response to a watcher that is behind",

@@ -2,7 +2,6 @@
 
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
-import { noBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import {
   electionTimeoutMs,
@@ -18,7 +17,6 @@ import { type Credentials, followsRedirects } from "../../../transport/admission
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { tokenOf } from "../caller.ts";
 import { isClusterMethod, isLocalRequest, requiresLeader } from "./needs.ts";
-import { Retries } from "./retries.ts";
 
 export interface RedirectingServer {
   readonly availability: Pick<Availability, "absence" | "impairment" | "ageMs" | "watch">;
@@ -37,20 +35,22 @@ export interface Rejection {
 
 /** A keep-alive stream moves after this many heartbeat intervals, because its leases are running out. */
 const keepAliveGraceTicks = 3;
-/** A retry is held for this multiple of the time that its client has already spent. */
-const retryHoldFactor = 4;
-const requestHoldMsMax = 1000;
-/** Shorter for a call that may yet get a local response, so that it has tried all members by then. */
-const localHoldMsMax = 250;
-/** While its client may have another member, a hold takes at most this part of a call's remaining time. */
-const deadlineFraction = 0.25;
+/** While a call waits for an election, it spends at most this part of its remaining time, because its client may have another member. */
+const electionWaitFraction = 0.25;
+/**
+ * clientv3 repeats a redirected call 100 times, almost without backoff. Each attempt is therefore held, for this long or for that part of
+ * the call's remaining time. The attempts then last for about 50 s, or until the deadline.
+ */
+const redirectHoldMsMax = 500;
+const redirectHoldFraction = 0.04;
 
 const watchPath = "/etcdserverpb.Watch/Watch";
+const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
+/** The one method with a single request whose stream stays open. */
+export const observePath = "/v3electionpb.Election/Observe";
 
-/** npm's etcd3, which uses grpc-js, reopens its streams after any error. */
-const resumesStreams = (call: GrpcCall): boolean =>
-  followsRedirects(call) || call.metadata.get("user-agent")?.includes("grpc-node-js/") === true;
+const isWatch = ({ path }: GrpcCall): boolean => path === watchPath || path === observePath;
 
 /** Whether this member must catch up before it can identify the caller. */
 function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): boolean {
@@ -73,60 +73,31 @@ export function withRedirects(server: RedirectingServer, authenticator: Authenti
 
 export class RedirectPolicy {
   readonly #server: RedirectingServer;
-  readonly #retries: Retries;
 
   constructor(server: RedirectingServer) {
     this.#server = server;
-    this.#retries = new Retries(server.clock);
-    server.availability.watch(() => {
-      if (server.availability.impairment === undefined) this.#retries.clear();
-    });
   }
 
   /** Decides on a call with a single request that no handler has seen. Undefined means that it is served. */
   forRequest(call: GrpcCall, message: Uint8Array): Rejection | undefined {
     const server = this.#server;
-    // What an etcd member would do.
-    const asEtcd = this.#lacksLeaderFor(call) ? { error: errors.noLeader(), holdMs: 0 } : undefined;
+    const lacksLeader = this.#lacksLeaderFor(call);
+    const asEtcd = lacksLeader ? { error: errors.noLeader(), holdMs: 0 } : undefined;
     if (!this.#mayRedirect(call)) return asEtcd;
 
-    const mayBeLocal = asEtcd === undefined && !hasNewerToken(server, call);
-    if (mayBeLocal && isLocalRequest(call.path, message, server.settings.maxTxnOps)) return undefined;
+    const isSentOn = this.#isInTransit && followsRedirects(call);
+    if (lacksLeader && !isSentOn) return asEtcd;
 
-    // etcd responds to these without waiting for a quorum, so that is the least that a caller must get.
-    const hasLocalResponse = asEtcd !== undefined || (call.path === leaseListPath && !this.#isStarting);
-    if (!followsRedirects(call)) return hasLocalResponse ? asEtcd : this.#redirect(call, this.#graceMs(call));
-
-    const retriedMs = this.#retries.record(call, message);
-    const isStranded = this.#hasNoOtherMember(call, retriedMs);
-    if (isStranded && hasLocalResponse && !this.#isStarting) return asEtcd;
-    return this.#redirect(
-      call,
-      isStranded ? requestHoldMsMax : this.#holdMs(call, retriedMs, hasLocalResponse),
-    );
-  }
-
-  /** For how long to hold a request whose client may have another member, and has been retrying for `retriedMs`. */
-  #holdMs(call: GrpcCall, retriedMs: number, hasLocalResponse: boolean): number {
-    const backoffMs = Math.min(
-      retryHoldFactor * retriedMs,
-      hasLocalResponse ? localHoldMsMax : requestHoldMsMax,
-    );
-    const holdMs = Math.max(this.#graceMs(call), backoffMs);
-    return Math.min(holdMs, deadlineFraction * (call.timeoutMs ?? Infinity));
+    const mayBeLocal = !lacksLeader && !hasNewerToken(server, call);
+    if (mayBeLocal && this.#hasLocalResponse(call, message)) return undefined;
+    return { error: this.#redirectError(call), holdMs: this.#holdMs(call) };
   }
 
   /** Decides on a new stream of requests. Undefined means that it is served. */
   forNewStream(call: GrpcCall): Rejection | undefined {
     const { log, settings } = this.#server;
-    if (this.#movesStream(call)) {
-      const retriedMs = this.#retries.record(call, noBytes);
-      const isStranded = resumesStreams(call) && !this.#isStarting && this.#hasNoOtherMember(call, retriedMs);
-
-      // clientv3's KeepAliveOnce retries without any backoff.
-      const holdMs = Math.min(retryHoldFactor * retriedMs, localHoldMsMax);
-      if (!isStranded) return this.#redirect(call, holdMs);
-    }
+    // The hold prevents a busy loop: clientv3's KeepAliveOnce retries without any backoff.
+    if (this.#movesStream(call)) return { error: this.#moveError(call), holdMs: settings.tickMs };
 
     // A stream that has left a stopping leader arrives during the election of the next one.
     const isElection = log.leaderAgeMs < electionTimeoutMs(settings);
@@ -142,11 +113,28 @@ export class RedirectPolicy {
     const graceMs = lastingMs(settings);
     if (!this.#movesStream(call)) return log.leaderAgeMs >= graceMs ? this.#leaderError(call) : undefined;
 
-    // A stream that was admitted during the impairment had found no other member, and searches for one less often.
-    const { ageMs } = availability;
-    const isUrgent = call.path !== watchPath && openMs >= ageMs;
-    const stayMs = isUrgent ? keepAliveGraceTicks * settings.tickMs : graceMs;
-    return Math.min(openMs, ageMs) >= stayMs ? this.#redirect(call, 0).error : undefined;
+    const stayMs = call.path === keepAlivePath ? keepAliveGraceTicks * settings.tickMs : graceMs;
+    return Math.min(openMs, availability.ageMs) >= stayMs ? this.#moveError(call) : undefined;
+  }
+
+  /** Whether etcd responds to this request without a quorum. */
+  #hasLocalResponse({ path }: GrpcCall, message: Uint8Array): boolean {
+    if (path === leaseListPath) return !this.#isStarting;
+    return isLocalRequest(path, message, this.#server.settings.maxTxnOps);
+  }
+
+  /** For how long a request is held before it is redirected. */
+  #holdMs(call: GrpcCall): number {
+    // A call that is still held when the ports have closed would fail, and not be retried.
+    if (this.#server.availability.absence !== undefined) return 0;
+
+    const graceMs = this.#graceMs(call);
+    if (!followsRedirects(call)) return graceMs;
+
+    const remainingMs = call.timeoutMs ?? Number.POSITIVE_INFINITY;
+    const electionMs = Math.min(graceMs, electionWaitFraction * remainingMs);
+    const attemptMs = Math.min(redirectHoldMsMax, redirectHoldFraction * remainingMs);
+    return Math.max(electionMs, attemptMs);
   }
 
   /** An in-process caller has no other member, and an internal call belongs to one that may have had an effect. */
@@ -155,17 +143,37 @@ export class RedirectPolicy {
     return this.#server.availability.impairment !== undefined && isRemote && isClusterMethod(call.path);
   }
 
-  /** A client that may not resume a stream loses it only where it would with etcd, or if it has requested that. */
+  /**
+   * Whether a stream is ended so that its client opens it elsewhere. That can cost a watch its position, or its client its login, so a
+   * member that runs on keeps the streams that etcd would keep.
+   */
   #movesStream(call: GrpcCall): boolean {
     if (!this.#mayRedirect(call)) return false;
-    if (resumesStreams(call)) return true;
+
+    // Nothing reopens an Observe stream.
+    const isResumed = followsRedirects(call) && call.path !== observePath;
+    if (this.#isInTransit && isResumed) return true;
     if (this.#isStarting) return this.#graceMs(call) === 0;
-    return this.#server.hasLeader && call.path === watchPath && requiresLeader(call);
+
+    if (this.#server.hasLeader) return isWatch(call) && requiresLeader(call);
+    return isResumed && call.path === keepAlivePath;
   }
 
-  /** An etcd member would not serve yet, so it has no response to imitate. */
+  /** A redirect, until the time at which etcd would end the stream for its lack of a leader. */
+  #moveError(call: GrpcCall): EtcdError {
+    const { hasLeader, log, settings } = this.#server;
+    const endMs = requiresLeader(call) ? lastingMs(settings) : requestTimeoutMs(settings);
+    const wouldEnd = !hasLeader && !this.#isInTransit && log.leaderAgeMs >= endMs;
+    return wouldEnd ? errors.noLeader() : this.#redirectError(call);
+  }
+
   get #isStarting(): boolean {
     return this.#server.availability.impairment === "starting";
+  }
+
+  /** Whether this member is starting or leaving. An etcd member would not serve, so it has no response to imitate. */
+  get #isInTransit(): boolean {
+    return this.#isStarting || this.#server.availability.impairment === "leaving";
   }
 
   /** For how much longer a call does better to wait than to fail. A client that may not retry waits longer. */
@@ -178,14 +186,8 @@ export class RedirectPolicy {
     return Math.max(0, limitMs - availability.ageMs);
   }
 
-  #hasNoOtherMember({ timeoutMs }: GrpcCall, retriedMs: number): boolean {
-    // `timeoutMs` is the time that the call has left.
-    const isHalfOver = timeoutMs !== undefined && retriedMs >= timeoutMs;
-    return isHalfOver || retriedMs >= requestHoldMsMax;
-  }
-
-  #redirect(call: GrpcCall, holdMs: number): Rejection {
-    return { error: redirectError(call, this.#server.hasLeader), holdMs };
+  #redirectError(call: GrpcCall): EtcdError {
+    return redirectError(call, this.#server.hasLeader);
   }
 
   #lacksLeaderFor(call: GrpcCall): boolean {
@@ -197,7 +199,7 @@ export class RedirectPolicy {
   #leaderError(call: GrpcCall): EtcdError | undefined {
     if (this.#lacksLeaderFor(call)) return errors.noLeader();
 
-    const missesEvents = call.path === watchPath && this.#server.log.isStuck === true;
+    const missesEvents = isWatch(call) && this.#server.log.isStuck === true;
     return missesEvents && requiresLeader(call) ? errors.unhealthy() : undefined;
   }
 }

@@ -11,6 +11,7 @@ import { FakeMember } from "./testing/fake-member.ts";
 
 const put = "/etcdserverpb.KV/Put";
 const watch = "/etcdserverpb.Watch/Watch";
+const observe = "/v3electionpb.Election/Observe";
 const keepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 interface Caller {
@@ -18,17 +19,15 @@ interface Caller {
   readonly client?: "other gRPC" | "HTTP" | "in-process";
   readonly requiresLeader?: boolean;
   readonly timeoutMs?: number | undefined;
-  readonly userAgent?: string;
   readonly token?: string;
   readonly parentPath?: string;
   readonly message?: Uint8Array;
 }
 
 /** `outcome` lists everything that has happened to the call: "served", and the reasons of errors. */
-function fakeCall(path: string, { client, requiresLeader, timeoutMs, userAgent, token, parentPath }: Caller) {
+function fakeCall(path: string, { client, requiresLeader, timeoutMs, token, parentPath }: Caller) {
   const fields = new Map<string, string>();
   if (client === undefined) fields.set("client-api-version", "3.7");
-  if (userAgent) fields.set("user-agent", userAgent);
   if (token) fields.set("token", token);
   if (requiresLeader) fields.set("hasleader", "true");
 
@@ -125,13 +124,15 @@ describe("requests to a member that cannot serve", () => {
   });
 
   for (const state of ["starting", "leaderless", "absent", "behind"] as const) {
-    it(`are redirected without a delay if it is ${state}, unless they are local`, async () => {
+    it(`are redirected after a short hold if it is ${state}, unless they are local`, async () => {
       const { member, clock, request } = await setUp(state);
       await clock.advance(1_000);
       assert.notEqual(member.availability.problem, undefined);
       for (let count = 0; count < 20; count++) {
-        assert.deepEqual(request(put, { timeoutMs: 5_000 }).outcome, ["noConnection"]);
-        await clock.advance(100);
+        const { outcome } = request(put, { timeoutMs: 5_000 });
+        // The ports of an absent member are about to close.
+        await clock.advance(state === "absent" ? 0 : 200);
+        assert.deepEqual(outcome, ["noConnection"]);
       }
 
       const read = { key: Uint8Array.of(1), serializable: true };
@@ -185,25 +186,22 @@ describe("requests to a member that cannot serve", () => {
     });
   }
 
-  it("get `no leader` if they require one and find no other member", async () => {
-    const { request, retry } = await setUp("leaderless");
-    assert.deepEqual(await retry(() => request(put, { requiresLeader: true })), ["noLeader"]);
+  it("get `no leader` at once if they require one, as in etcd", async () => {
+    const { request } = await setUp("leaderless");
+    assert.deepEqual(request(put, { requiresLeader: true }).outcome, ["noLeader"]);
+    assert.deepEqual(request(put, { requiresLeader: true, client: "other gRPC" }).outcome, ["noLeader"]);
   });
 
-  it("get `no leader` before a short deadline", async () => {
-    const { clock, request, retry } = await setUp("leaderless");
-    const deadlineMs = clock.monotonicMs() + 500;
-    const attempt = () => request(put, { requiresLeader: true, timeoutMs: deadlineMs - clock.monotonicMs() });
-    assert.deepEqual(await retry(attempt), ["noLeader"]);
-    assert.ok(clock.monotonicMs() < deadlineMs);
+  it("that require a leader are redirected by a starting member, where etcd would not respond", async () => {
+    const { request, retry } = await setUp("starting");
+    assert.deepEqual(await retry(() => request(put, { requiresLeader: true })), ["noConnection"]);
   });
 
-  it("get the local list of leases if they find no other member", async () => {
-    const { clock, request, retry } = await setUp("leaderless");
+  it("get the local list of leases", async () => {
+    const { clock, request } = await setUp("leaderless");
     const path = "/etcdserverpb.Lease/LeaseLeases";
     await clock.advance(10_000);
-    assert.deepEqual(request(path).outcome, ["noConnection"]);
-    assert.deepEqual(await retry(() => request(path)), ["served"]);
+    assert.deepEqual(request(path).outcome, ["served"]);
     assert.deepEqual(request(path, { client: "other gRPC" }).outcome, ["served"]);
   });
 
@@ -224,25 +222,24 @@ describe("requests to a member that cannot serve", () => {
     const early = request(put, { timeoutMs: 5_000 });
     await clock.advance(500);
     const late = request(put, { timeoutMs: 5_000 });
+    await clock.advance(200);
 
     assert.deepEqual([early.outcome, early.drains], [["noConnection"], 0]);
-    assert.deepEqual([late.outcome, late.drains], [["noConnection"], 1]);
+    assert.deepEqual([late.outcome, late.drains > 0], [["noConnection"], true]);
   });
 
-  it("cause few attempts if they find no other member", async () => {
-    const { clock, request, retry } = await setUp("leaderless");
-    await clock.advance(5_000);
-    const deadlineMs = clock.monotonicMs() + 5_000;
-    let attempts = 0;
-    await retry(() => {
-      const timeoutMs = deadlineMs - clock.monotonicMs();
-      if (timeoutMs <= 0) return { outcome: ["deadlineExceeded"] };
-
-      attempts++;
-      return request(put, { timeoutMs });
+  for (const timeoutMs of [100, 5_000, 20_000]) {
+    it(`reach a deadline of ${timeoutMs} ms within 100 attempts, as on etcd`, async () => {
+      const { clock, request, retry } = await setUp("leaderless");
+      await clock.advance(5_000);
+      const deadlineMs = clock.monotonicMs() + timeoutMs;
+      const attempt = () => {
+        const remainingMs = deadlineMs - clock.monotonicMs();
+        return remainingMs > 0 ? request(put, { timeoutMs: remainingMs }) : { outcome: ["deadlineExceeded"] };
+      };
+      assert.deepEqual(await retry(attempt), ["deadlineExceeded"]);
     });
-    assert.ok(attempts <= 8, `${attempts} attempts`);
-  });
+  }
 
   it("are served if they are internal or in-process", async () => {
     const { request } = await setUp("absent");
@@ -277,26 +274,64 @@ describe("requests to a member that cannot serve", () => {
 });
 
 describe("streams on a member that cannot serve", () => {
-  it("move if their client resumes them, keep-alives first", async () => {
-    const { member, clock, open } = await setUp("healthy");
-    const [renewals, events] = [open(keepAlive), open(watch, { requiresLeader: true })];
-    const other = open(watch, { client: "other gRPC" });
-    member.loseLeader();
-    await clock.advance(500);
-    assert.deepEqual([renewals.outcome, events.outcome], [["served", "noConnection"], ["served"]]);
+  for (const electionTicks of [5, 10, 50]) {
+    const timeoutMs = electionTicks * 100;
 
-    await clock.advance(10_000);
-    assert.deepEqual([events.outcome, other.outcome], [["served", "noConnection"], ["served"]]);
+    it(`end only if they require a leader, after three election timeouts of ${timeoutMs} ms`, async () => {
+      const { member, clock, open } = await setUp("healthy");
+      member.settings.electionTicks = electionTicks;
+      const led = [open(watch, { requiresLeader: true }), open(observe, { requiresLeader: true })];
+      const plain = [open(watch), open(observe), open(watch, { client: "other gRPC" })];
+      member.loseLeader();
+      await clock.advance(3 * timeoutMs - 200);
+      for (const { outcome } of led) assert.deepEqual(outcome, ["served"]);
+
+      await clock.advance(400);
+      for (const { outcome } of led) assert.deepEqual(outcome, ["served", "noLeader"]);
+
+      await clock.advance(60_000);
+      for (const { outcome } of plain) assert.deepEqual(outcome, ["served"]);
+    });
+  }
+
+  it("that renew leases for clientv3 move early, and later get `no leader`", async () => {
+    const { member, clock, open, retry } = await setUp("healthy");
+    const [renewals, other] = [
+      open(keepAlive, { requiresLeader: true }),
+      open(keepAlive, { client: "other gRPC" }),
+    ];
+    member.loseLeader();
+    const lostMs = clock.monotonicMs();
+    await clock.advance(500);
+    assert.deepEqual([renewals.outcome, other.outcome], [["served", "noConnection"], ["served"]]);
+
+    for (const [requiresLeader, endMs] of [
+      [true, 3_000],
+      [false, 7_000],
+    ] as const) {
+      assert.deepEqual(await retry(() => open(keepAlive, { requiresLeader })), ["noLeader"]);
+      const elapsedMs = clock.monotonicMs() - lostMs;
+      assert.ok(elapsedMs >= endMs && elapsedMs < endMs + 500, `after ${elapsedMs} ms`);
+    }
   });
 
-  it("of grpc-js move too, and are served if they return", async () => {
-    const { member, clock, open, retry } = await setUp("healthy");
-    const caller = { client: "other gRPC", userAgent: "grpc-node-js/1.14.7" } as const;
-    const renewals = open(keepAlive, caller);
-    member.loseLeader();
-    await clock.advance(500);
-    assert.deepEqual(renewals.outcome, ["served", "noConnection"]);
-    assert.deepEqual(await retry(() => open(keepAlive, caller)), ["served"]);
+  it("end on a lagging member only if they are watches that require a leader", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const led = open(watch, { requiresLeader: true });
+    const kept = [open(watch), open(keepAlive, { requiresLeader: true })];
+    member.change({ lagMs: 7_001 });
+    await clock.advance(10_000);
+
+    assert.deepEqual(led.outcome, ["served", "noConnection"]);
+    for (const { outcome } of kept) assert.deepEqual(outcome, ["served"]);
+  });
+
+  it("of clientv3 move away from a member that is leaving", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const calls = [open(watch), open(keepAlive)];
+    member.setFault("disk-full");
+    await clock.advance(3_500);
+    for (const { outcome } of calls) assert.deepEqual(outcome, ["served", "noConnection"]);
   });
 
   it("of other clients that require a leader fail after three election timeouts without one", async () => {
@@ -334,10 +369,11 @@ describe("streams on a member that cannot serve", () => {
     assert.deepEqual(await retry(() => open(watch, { requiresLeader: true })), ["noConnection"]);
   });
 
-  it("are treated as in etcd if they find no other member", async () => {
-    const { open, retry } = await setUp("leaderless");
-    assert.deepEqual(await retry(() => open(watch, { requiresLeader: true })), ["noLeader"]);
-    assert.deepEqual(await retry(() => open(watch)), ["served"]);
+  it("are opened as in etcd after the first election timeout", async () => {
+    const { clock, open } = await setUp("leaderless");
+    await clock.advance(1_100);
+    assert.deepEqual(open(watch, { requiresLeader: true }).outcome, ["noLeader"]);
+    assert.deepEqual(open(watch).outcome, ["served"]);
   });
 
   it("are no longer monitored once closed", async () => {

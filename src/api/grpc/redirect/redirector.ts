@@ -13,14 +13,18 @@ const healthySweepMs = 10_000;
 /** No connection ends before an impairment has lasted this many election timeouts, or before it is that old itself. */
 const drainTimeouts = 2;
 
+interface OpenStream {
+  readonly openedMs: number;
+  readonly beforeEnd: (() => void) | undefined;
+}
+
 export class Redirector {
   readonly #server: RedirectingServer;
   readonly #policy: RedirectPolicy;
   /** Held calls, which count against the request budget, and the functions that continue them. */
   readonly #held = new Map<GrpcCall, { readonly timer: Timer; readonly resume: () => void }>();
   readonly #releases: YieldingQueue<GrpcCall>;
-  /** Streams, and the times at which they were opened. */
-  readonly #open = new Map<GrpcCall, number>();
+  readonly #open = new Map<GrpcCall, OpenStream>();
   readonly #sweep: YieldingQueue<GrpcCall>;
   #isPolling = false;
   #sweptMs = 0;
@@ -61,9 +65,9 @@ export class Redirector {
     return false;
   }
 
-  /** Ends a stream when this member can no longer serve it. */
-  monitor(call: GrpcCall): void {
-    this.#open.set(call, this.#server.clock.monotonicMs());
+  /** Ends a stream when this member can no longer serve it. `beforeEnd` may send a last response. */
+  monitor(call: GrpcCall, beforeEnd?: () => void): void {
+    this.#open.set(call, { openedMs: this.#server.clock.monotonicMs(), beforeEnd });
     this.#openedSinceSweep++;
     call.onCancel(() => this.#open.delete(call));
     if (!this.#isPolling) this.#schedulePoll();
@@ -138,13 +142,16 @@ export class Redirector {
   }
 
   #check(call: GrpcCall): void {
-    const openedMs = this.#open.get(call);
-    if (openedMs === undefined || call.isOver === true) {
+    const stream = this.#open.get(call);
+    if (stream === undefined || call.isOver === true) {
       this.#open.delete(call);
       return;
     }
 
-    const error = this.#policy.forOpenStream(call, this.#server.clock.monotonicMs() - openedMs);
-    if (error !== undefined) this.#fail(call, error);
+    const error = this.#policy.forOpenStream(call, this.#server.clock.monotonicMs() - stream.openedMs);
+    if (error === undefined) return;
+
+    stream.beforeEnd?.();
+    this.#fail(call, error);
   }
 }

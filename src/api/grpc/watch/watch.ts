@@ -92,6 +92,11 @@ class WatchHandler {
   /** A client that has finished sending still receives events. */
   onHalfClose(): void {}
 
+  /** A watcher that resumes at its last event would fail if that revision has been compacted since. */
+  beforeEnd(): void {
+    if (!this.#stream.closed) this.#stream.notifyProgress();
+  }
+
   #handle(message: Uint8Array): void {
     const request = decodeWatchRequest(message);
     switch (request.kind) {

@@ -120,6 +120,12 @@ export class WatchStream implements WatcherStream {
     this.#hub.scheduleProgress(this);
   }
 
+  /** Like `tick`, but also notifies the watchers that have had events since the last call. */
+  notifyProgress(): void {
+    for (const watcher of this.#watchers.values()) watcher.sentSinceTick = false;
+    this.tick();
+  }
+
   /** Signals that the sink accepts responses again. */
   drained(): void {
     if (!this.full || this.#closed) return;
