@@ -74,6 +74,8 @@ function faultsOf(
   const lacksWitness = expectsWitness && !hasWitnessVote && !pairSplit;
 
   const isLagExplained = log.problem !== undefined || status.isWalStalled || disks.isFull;
+  const usedReserve = when(disks.usesReserve, "has run out of disk space, and is using its reserve");
+  const fullDisk = when(disks.isFull, "disk is full") ?? usedReserve;
   const { absence } = server.availability;
   return [
     ...(absence === undefined ? [] : [absenceFault(absence)]),
@@ -103,8 +105,8 @@ function faultsOf(
     },
     { kind: "shared-log", text: log.dependency?.problem },
     { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
-    { kind: "disk-full", text: when(disks.isFull, "disk is full") },
-    { kind: "disk-low", text: disks.isFull ? undefined : disks.lowSpace },
+    { kind: "disk-full", text: fullDisk },
+    { kind: "disk-low", text: fullDisk === undefined ? disks.lowSpace : undefined },
     { kind: "quota-exceeded", text: when(hasAlarm(AlarmType.NOSPACE), "raised the NOSPACE alarm") },
     {
       kind: "solo",

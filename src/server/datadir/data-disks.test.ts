@@ -25,7 +25,7 @@ describe("a data disk", () => {
     assert.ok(space !== undefined && space.availableBytes > 0 && space.availableBytes <= space.totalBytes);
     assert.ok(disk.reserveBytes > 0 && disk.reserveBytes <= 64 * MiB);
     assert.equal(await disk.reservedBytes(), undefined);
-    assert.equal(await disk.createReserve(running), true);
+    assert.equal(await disk.createReserve(disk.reserveBytes, running), true);
     const path = join(dir, "reserve");
     assert.ok(takenBytes(path) >= disk.reserveBytes, `${takenBytes(path)} bytes`);
     assert.equal(await disk.reservedBytes(), disk.reserveBytes);
@@ -50,7 +50,7 @@ describe("a data disk", () => {
 
   it("leaves no reserve file if allocation is aborted", async () => {
     const [disk] = await dataDisksOf({ stores: dir, log: dir });
-    await disk!.createReserve({ aborted: true });
+    await disk!.createReserve(disk!.reserveBytes, { aborted: true });
     assert.deepEqual(readdirSync(dir), []);
   });
 });

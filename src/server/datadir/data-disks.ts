@@ -41,9 +41,9 @@ async function openDisk(dir: string): Promise<DataDisk> {
       // In a copied data directory the file may be sparse, and then reserves nothing.
       return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
     },
-    async createReserve(signal) {
+    async createReserve(bytes, signal) {
       try {
-        await preallocate(tempPath, reserveBytes, signal);
+        await preallocate(tempPath, bytes, signal);
         if (!signal.aborted) await rename(tempPath, path);
         return true;
       } catch (error) {

@@ -93,13 +93,15 @@ export class DiskAdmission {
     }
   }
 
-  /** Measures the spare space, and declares the disk full if that is less than `bytes`. */
+  /** Measures the spare space, and releases the reserve until that is at least `bytes` or the disk is full. */
   async requireSpace(bytes: number): Promise<void> {
     const { backend, diskSpace } = this.#options;
-    await backend.sync();
-    if (this.#spareBytes >= bytes || diskSpace.isFull) return;
+    for (;;) {
+      await backend.sync();
+      if (this.#spareBytes >= bytes || diskSpace.isFull) return;
 
-    const kept = humanBytes(headroomBytesMin + (backend.sizes().deletionBytes ?? 0));
-    await diskSpace.whenFull(new Error(`no space left, apart from ${kept} that deletions need`));
+      const kept = humanBytes(headroomBytesMin + (backend.sizes().deletionBytes ?? 0));
+      await diskSpace.whenFull(new Error(`no space left, apart from ${kept} that deletions need`));
+    }
   }
 }

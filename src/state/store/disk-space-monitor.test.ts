@@ -29,12 +29,12 @@ class TestDisk implements DataDisk {
     return this.hadReserve ? this.reserved : undefined;
   }
 
-  async createReserve() {
+  async createReserve(bytes: number) {
     if (this.broken) throw this.broken;
-    if (this.freeBytes < this.reserveBytes - this.reserved) return false;
+    if (this.freeBytes < bytes) return false;
     this.reservesCreated++;
     this.hadReserve = true;
-    this.reserved = this.reserveBytes;
+    this.reserved = bytes;
     return true;
   }
 
@@ -70,7 +70,41 @@ describe("DiskSpaceMonitor", () => {
     assert.deepEqual([disk.reservesCreated, again.isFull], [1, false]);
   });
 
-  it("releases the reserve for the first failed write and makes later ones wait", async () => {
+  it("releases a quarter of the reserve in steps, and serves meanwhile", async () => {
+    const { clock, disk, monitor, countLogs } = await startMonitor();
+    await clock.advance(5_000);
+    for (let step = 1; step <= 16; step++) {
+      // Another program takes whatever has been released.
+      disk.othersBytes += disk.freeBytes;
+      await monitor.whenFull(full);
+      await clock.advance(10_000);
+      assert.deepEqual([monitor.isFull, monitor.usesReserve, disk.freeBytes], [false, true, MiB]);
+    }
+    assert.deepEqual([disk.reserved, countLogs(/using the reserve/)], [48 * MiB, 1]);
+
+    disk.othersBytes = 800 * MiB;
+    await clock.advance(10_000);
+    assert.deepEqual([monitor.usesReserve, disk.reserved], [false, 64 * MiB]);
+  });
+
+  it("starts without free space if the reserve is above its floor", async () => {
+    const { disk, monitor } = await startMonitor((before) => {
+      before.reserved = 64 * MiB;
+      before.hadReserve = true;
+      before.othersBytes = 960 * MiB;
+    });
+    assert.deepEqual([monitor.isFull, monitor.usesReserve, disk.freeBytes], [false, true, MiB]);
+  });
+
+  it("becomes full if the reserve cannot shrink", async () => {
+    const { clock, disk, monitor } = await startMonitor();
+    await clock.advance(5_000);
+    disk.shrinkReserve = () => Promise.reject(full);
+    await monitor.whenFull(full);
+    assert.equal(monitor.isFull, true);
+  });
+
+  it("releases the floor for the next failed write and makes later ones wait", async () => {
     const { clock, disk, monitor, countLogs } = await startMonitor();
     const events: string[] = [];
     monitor.subscribe({ onFull: () => events.push("full") });
@@ -81,9 +115,10 @@ describe("DiskSpaceMonitor", () => {
       },
     });
     await clock.advance(5_000);
-    disk.othersBytes = 960 * MiB;
+    disk.reserved = 48 * MiB;
+    disk.othersBytes = 976 * MiB;
     await monitor.whenFull(full);
-    assert.deepEqual([monitor.isFull, disk.reserved, disk.freeBytes], [true, MiB, 63 * MiB]);
+    assert.deepEqual([monitor.isFull, disk.reserved, disk.freeBytes], [true, MiB, 47 * MiB]);
     let again = false;
     const waiting = monitor.whenFull(full).then(() => {
       again = true;
@@ -94,14 +129,35 @@ describe("DiskSpaceMonitor", () => {
     await waiting;
     await clock.advance(10_000);
     assert.deepEqual(events.slice(0, 3), ["full", "reclaim", "reclaim"]);
-    // Space for only the reserve is not enough: the disk would be full again at once.
-    disk.othersBytes = 900 * MiB;
+    // Space for only the floor is not enough: the disk would be full again at once.
+    disk.othersBytes = 973 * MiB;
     await clock.advance(10_000);
     assert.equal(monitor.isFull, true);
-    disk.othersBytes = 800 * MiB;
+    disk.othersBytes = 971 * MiB;
     await clock.advance(2_000);
-    assert.deepEqual([monitor.isFull, disk.reserved, disk.reservesCreated], [false, 64 * MiB, 2]);
+    assert.deepEqual([monitor.isFull, monitor.usesReserve, disk.reserved], [false, true, 48 * MiB]);
+    disk.othersBytes = 800 * MiB;
+    await clock.advance(10_000);
+    assert.deepEqual([monitor.usesReserve, disk.reserved, disk.reservesCreated], [false, 64 * MiB, 3]);
     assert.deepEqual([countLogs(/is full/), countLogs(/disk space recovered/)], [1, 1]);
+  });
+
+  it("does not resume while a write is too large for the free space", async () => {
+    const { clock, disk, monitor, countLogs } = await startMonitor();
+    await clock.advance(5_000);
+    disk.reserved = 48 * MiB;
+    disk.othersBytes = 965 * MiB;
+    const write = async () => {
+      while (disk.freeBytes < 60 * MiB) await monitor.whenFull(full);
+    };
+    const writing = write();
+    await clock.advance(60_000);
+    assert.deepEqual([monitor.isFull, countLogs(/is full/)], [true, 1]);
+
+    disk.othersBytes = 950 * MiB;
+    await clock.advance(4_000);
+    await writing;
+    assert.equal(monitor.isFull, false);
   });
 
   it("releases the rest of the reserve on a restart with a full disk", async () => {

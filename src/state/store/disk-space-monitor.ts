@@ -2,11 +2,14 @@
  * Monitors free space on a member's data disks. A full disk makes the member read-only instead of crashing
  * it.
  *
- * Each disk has a reserve file that exists only to be released. When the WAL or the store finds the disk
- * full, most of the reserve is released and the failed write is retried. The member then rejects requests
- * that add data, which leaves the released space to deletions and compactions. The remainder of the reserve
- * allows a restart even if another process has used up all free space. Once enough space is free, the reserve
- * is recreated and writes are accepted again.
+ * Each disk has a reserve file that exists only to be released. When a write does not fit, the member releases a
+ * step of it, retries the write, and continues to serve, as etcd does in its preallocated WAL. The steps are
+ * small, because a growing file of another program takes whatever is free. They stop at the reserve's *floor*.
+ *
+ * The disk is then *full*. Most of the floor is released, and the member rejects requests that add data, which
+ * leaves the released space to deletions and compactions. The remainder allows a restart even if another
+ * process has used up all free space. Writes are accepted again as soon as the floor can be reserved with some
+ * space to spare. The rest of the reserve follows when it fits.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -27,8 +30,8 @@ export interface DataDisk {
   space(): Promise<DiskSpace | undefined>;
   /** Current size of the reserve file; undefined if it was never created. */
   reservedBytes(): Promise<number | undefined>;
-  /** Allocates the reserve file, which may be slow. Resolves to false if there is not enough space. */
-  createReserve(signal: { readonly aborted: boolean }): Promise<boolean>;
+  /** Replaces the reserve file with one of `bytes`, which may be slow. Resolves to false if there is not enough space. */
+  createReserve(bytes: number, signal: { readonly aborted: boolean }): Promise<boolean>;
   /** Shrinks the reserve file to `toBytes`. */
   shrinkReserve(toBytes: number): Promise<void>;
 }
@@ -49,8 +52,12 @@ const firstPollDelayMs = 5_000;
 const pollIntervalMs = 10_000;
 /** Free space needed to start: SQLite creates one or two files when it opens a store. */
 const startBytes = 1024 * 1024;
-/** Free space from which a member without a reserve accepts writes again. */
+/** Free space, apart from the reserve, from which a member accepts writes again. */
 const resumeBytes = 4 * 1024 * 1024;
+/** The floor must hold a checkpoint of SQLite's WAL, which can take half of the reserve and what the steps have added. */
+const floorFraction = 3 / 4;
+/** The part above the floor is released in this many steps. */
+const releaseSteps = 16;
 const fullPollIntervalMs = 2_000;
 /** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
 const reclaimPollIntervalMs = 50;
@@ -77,6 +84,7 @@ export class DiskSpaceMonitor {
   readonly #disks: readonly MonitoredDisk[];
   readonly #listeners: DiskSpaceListener[] = [];
   #isFull = false;
+  #usesReserve = false;
   #timer: Timer | undefined;
   /** Callbacks that wake the writers waiting to retry. */
   readonly #waits = new Set<() => void>();
@@ -102,6 +110,11 @@ export class DiskSpaceMonitor {
   /** While true, requests that add data must be rejected. */
   get isFull(): boolean {
     return this.#isFull;
+  }
+
+  /** Whether a write has needed a part of the reserve, which has not been created again. The disk need not be full yet. */
+  get usesReserve(): boolean {
+    return this.#usesReserve;
   }
 
   /** Whether a write is waiting for disk space. */
@@ -137,7 +150,11 @@ export class DiskSpaceMonitor {
       const neededBytes = await neededToStart(disk);
       if (space.availableBytes >= neededBytes) continue;
 
-      await this.#becomeFull(`only ${humanBytes(space.availableBytes)} free in ${disk.dir}`);
+      const reason = `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
+      const hasReleased = await this.#releaseStep(reason, neededBytes);
+      if (hasReleased) continue;
+
+      await this.#becomeFull(reason);
       await this.#freeSpaceToStart();
       return;
     }
@@ -157,10 +174,15 @@ export class DiskSpaceMonitor {
    */
   async whenFull(error: Error): Promise<void> {
     if (this.#signal.aborted) throw error;
-    // The first caller can retry at once in the released reserve. Later callers must wait for space to be
-    // freed.
-    if (!this.#isFull) await this.#becomeFull(error.message);
-    else await this.#wait();
+
+    // A caller can retry at once in released space. On a full disk, it must wait for space to be freed.
+    const mustWait = this.#isFull;
+    if (mustWait) {
+      await this.#wait();
+    } else {
+      const hasReleased = await this.#releaseStep(error.message);
+      if (!hasReleased && !this.#isFull) await this.#becomeFull(error.message);
+    }
     if (this.#signal.aborted) throw error;
   }
 
@@ -217,6 +239,31 @@ export class DiskSpaceMonitor {
     });
   }
 
+  /** Releases a step of each reserve, of at least `bytesMin`. Resolves to false, and releases nothing, if one would fall below its floor. */
+  async #releaseStep(reason: string, bytesMin = 0): Promise<boolean> {
+    const targets: [DataDisk, number][] = [];
+    for (const { disk } of this.#disks) {
+      const reserved = (await disk.reservedBytes()) ?? 0;
+      const toBytes = reserved - Math.max(stepBytes(disk), bytesMin);
+      if (toBytes < floorBytes(disk)) return false;
+      targets.push([disk, toBytes]);
+    }
+    if (targets.length === 0) return false;
+
+    if (!this.#usesReserve) {
+      this.#logger.error("disk has no free space; using the reserve", { error: reason, dirs: this.#dirs });
+    }
+    this.#usesReserve = true;
+
+    for (const [disk, toBytes] of targets) {
+      await this.#shrinkReserve(disk, toBytes);
+      // If the reserve cannot shrink, the caller would retry forever.
+      const reserved = (await disk.reservedBytes()) ?? 0;
+      if (reserved > toBytes) return false;
+    }
+    return true;
+  }
+
   async #becomeFull(reason: string): Promise<void> {
     this.#isFull = true;
     this.#logger.error("disk is full; rejecting requests that add data", {
@@ -250,6 +297,7 @@ export class DiskSpaceMonitor {
     const wasFull = this.#isFull;
     await this.measure();
     const hasSpace = await this.#createReserves();
+    await this.#updateReserveUse();
     if (!wasFull) return false;
     if (!hasSpace) return this.reclaim();
 
@@ -264,33 +312,47 @@ export class DiskSpaceMonitor {
     return hasFreed.includes(true);
   }
 
-  /**
-   * Creates any missing reserves. Resolves to false if a disk that needs one has less than twice the reserve
-   * size free.
-   */
+  async #updateReserveUse(): Promise<void> {
+    const isUsed = async ({ disk }: MonitoredDisk) => {
+      const reserved = await disk.reservedBytes();
+      return reserved !== undefined && !isReserveComplete(disk, reserved);
+    };
+    this.#usesReserve = (await Promise.all(this.#disks.map(isUsed))).includes(true);
+  }
+
+  /** Creates as much of each reserve as fits. Resolves to false if a disk that needs one has no space for its floor. */
   async #createReserves(): Promise<boolean> {
     for (const monitored of this.#disks) {
-      const { disk, space, supportsReserve } = monitored;
-      if (!supportsReserve) continue;
+      if (!monitored.supportsReserve) continue;
 
       try {
-        const reserved = await disk.reservedBytes();
-        if (isReserveIntact(disk, reserved)) continue;
-
-        const availableBytes = space?.availableBytes ?? Number.POSITIVE_INFINITY;
-        const freeBytes = Math.min(availableBytes, this.#spareBytes(monitored));
-        if (runsWithoutReserve(disk, reserved, freeBytes)) continue;
-        if (!hasSpaceForReserve(disk, freeBytes)) return false;
-
-        const isCreated = await disk.createReserve(this.#signal);
-        if (!isCreated) return false;
+        const hasSpace = await this.#createReserve(monitored);
+        if (!hasSpace) return false;
       } catch (error) {
         // Continue without a reserve.
         monitored.supportsReserve = false;
-        this.#warn("failed to reserve disk space", disk, error as Error);
+        this.#warn("failed to reserve disk space", monitored.disk, error as Error);
       }
     }
     return true;
+  }
+
+  async #createReserve(monitored: MonitoredDisk): Promise<boolean> {
+    const { disk, space } = monitored;
+    const reserved = await disk.reservedBytes();
+    if (isReserveComplete(disk, reserved)) return true;
+
+    const availableBytes = space?.availableBytes ?? Number.POSITIVE_INFINITY;
+    const freeBytes = Math.min(availableBytes, this.#spareBytes(monitored));
+    if (freeBytes >= 2 * disk.reserveBytes) return disk.createReserve(disk.reserveBytes, this.#signal);
+
+    // The disk has never had space for a reserve.
+    if (reserved === undefined) return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
+    if (reserved >= floorBytes(disk)) return true;
+
+    // A write that still waits needs more than is free, and would make the disk full again at once.
+    const mayResume = freeBytes >= neededToResume(disk) && !this.isWaiting;
+    return mayResume && disk.createReserve(floorBytes(disk), this.#signal);
   }
 
   /** Describes the disks that had little space at the last measurement. */
@@ -330,16 +392,17 @@ export class DiskSpaceMonitor {
   }
 }
 
-const isReserveIntact = ({ reserveBytes }: DataDisk, reserved = 0): boolean => reserved >= reserveBytes / 2;
+const floorBytes = ({ reserveBytes }: DataDisk): number => Math.floor(reserveBytes * floorFraction);
+const stepBytes = (disk: DataDisk): number =>
+  Math.floor((disk.reserveBytes - floorBytes(disk)) / releaseSteps);
 
-const hasSpaceForReserve = ({ reserveBytes }: DataDisk, freeBytes: number): boolean =>
-  freeBytes >= 2 * reserveBytes;
+/** The size of the reserve follows that of a small disk, which some file systems report with slight changes. */
+const isReserveComplete = (disk: DataDisk, reserved = 0): boolean =>
+  reserved > disk.reserveBytes - stepBytes(disk) / 2;
 
-/** Whether the disk never had space for a reserve, but has enough for the member to continue without one. */
-function runsWithoutReserve(disk: DataDisk, reserved: number | undefined, freeBytes: number): boolean {
-  if (reserved !== undefined || hasSpaceForReserve(disk, freeBytes)) return false;
-  return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
-}
+/** The free space from which a full disk accepts writes again. */
+const neededToResume = (disk: DataDisk): number =>
+  floorBytes(disk) + Math.min(resumeBytes, disk.reserveBytes);
 
 const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
   availableBytes < Math.min(totalBytes * lowFraction, lowBytesMax);
@@ -349,7 +412,7 @@ async function neededToStart(disk: DataDisk): Promise<number> {
   const reserved = await disk.reservedBytes();
   // A new member on a shared disk accepts writes for as long as possible.
   if (reserved === undefined) return Math.min(disk.reserveBytes / 8, startBytes);
-  // A released reserve means that the disk was full before, so the remaining space may be all that is left
+  // A released floor means that the disk was full before, so the remaining space may be all that is left
   // for deletions and compactions.
-  return isReserveIntact(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;
+  return reserved >= floorBytes(disk) ? Math.min(disk.reserveBytes / 8, startBytes) : neededToResume(disk);
 }
