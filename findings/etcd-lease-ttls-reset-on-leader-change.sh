@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # etcd 3.7.4: every server start and every leader change resets all leases to their full TTL, including the leases of
 # dead clients. While the leader changes more often than the TTL (a rolling restart, an unstable network), the locks and
-# service discovery entries of dead clients never expire. The LeaseCheckpoint feature gate addresses this, but is
-# disabled by default.
+# service discovery entries of dead clients never expire. The LeaseCheckpoint feature gates do not help a short lease,
+# because a checkpoint is written only every five minutes. This script enables both.
 #
 # Observed, with a 10 s lease that is never renewed: after 24 s with three restarts: present; after 15 s without restarts: expired
 set -euo pipefail
@@ -21,7 +21,8 @@ client=http://127.0.0.1:$port
 peer=http://127.0.0.1:$((port + 1))
 start() {
   ./server --data-dir data --listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" \
-    --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" >>etcd.log 2>&1 &
+    --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" \
+    --feature-gates LeaseCheckpoint=true,LeaseCheckpointPersist=true >>etcd.log 2>&1 &
   server=$!
   curl -s --retry 100 --retry-connrefused --retry-delay 1 "$client/version" >/dev/null
 }
