@@ -170,12 +170,17 @@ export interface SingleRequestHandler extends AdmissionTraits {
 /** A method with a stream of requests. The object returned by `open` receives them in order. */
 export interface StreamRequestHandler extends AdmissionTraits {
   readonly kind: "stream";
-  open(call: GrpcCall): {
-    onMessage(message: Uint8Array): void;
-    onHalfClose(): void;
-    /** Called just before the member ends a stream that it can no longer serve. */
-    beforeEnd?(): void;
-  };
+  open(call: GrpcCall): OpenStream;
+}
+
+/** The handler's side of one call with a stream of requests. */
+export interface OpenStream {
+  onMessage(message: Uint8Array): void;
+  onHalfClose(): void;
+  /** Whether the client renews leases on this stream, which expire if this member cannot serve it. */
+  readonly renewsLeases?: boolean;
+  /** Called just before the member ends a stream that it can no longer serve. */
+  beforeEnd?(): void;
 }
 
 export type GrpcHandler = SingleRequestHandler | StreamRequestHandler;

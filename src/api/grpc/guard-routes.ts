@@ -75,9 +75,9 @@ export class RouteGuard {
         const isAdmitted = error === undefined && this.#redirector.admitStream(call);
         if (!isAdmitted) return { onMessage() {}, onHalfClose() {} };
 
-        const sink = handler.open(call);
-        this.#redirector.monitor(call, () => sink.beforeEnd?.());
-        return sink;
+        const stream = handler.open(call);
+        this.#redirector.monitor(call, stream);
+        return stream;
       },
     };
   }

@@ -8,7 +8,6 @@ import type { Expectation } from "./verdicts.ts";
 
 const needsFailpoints = "needs failpoints compiled into etcd";
 
-/** etcd passes these tests. Delete the group with the bug. */
 const integration: readonly Expectation[] = [
   {
     outcome: "fail",

@@ -55,6 +55,8 @@ interface Renewal {
 }
 
 class KeepAliveStream {
+  /** @see OpenStream.renewsLeases */
+  renewsLeases = false;
   readonly #server: LeaseSource;
   readonly #call: GrpcCall;
   /** Counts the server's streams that have renewals in flight. */
@@ -94,6 +96,7 @@ class KeepAliveStream {
 
   onMessage(message: Uint8Array): void {
     if (this.#closing) return;
+    this.renewsLeases = true;
     try {
       this.#queued.push(decodeLeaseId(message));
     } catch (error) {

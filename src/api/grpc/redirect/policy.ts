@@ -52,6 +52,10 @@ export const observePath = "/v3electionpb.Election/Observe";
 
 const isWatch = ({ path }: GrpcCall): boolean => path === watchPath || path === observePath;
 
+/** The stream on which clientv3 renews all its leases. It always requires a leader, and is reopened after any error. */
+const isSessionStream = (call: GrpcCall): boolean =>
+  call.path === keepAlivePath && followsRedirects(call) && requiresLeader(call);
+
 /** Whether this member must catch up before it can identify the caller. */
 function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): boolean {
   const token = tokenOf(metadata);
@@ -97,24 +101,28 @@ export class RedirectPolicy {
   forNewStream(call: GrpcCall): Rejection | undefined {
     const { log, settings } = this.#server;
     // The hold prevents a busy loop: clientv3's KeepAliveOnce retries without any backoff.
-    if (this.#movesStream(call)) return { error: this.#moveError(call), holdMs: settings.tickMs };
+    if (this.#movesStream(call)) return { error: this.#redirectError(call), holdMs: settings.tickMs };
 
-    // A stream that has left a stopping leader arrives during the election of the next one.
-    const isElection = log.leaderAgeMs < electionTimeoutMs(settings);
-    if (isElection) return undefined;
+    // A stream that has left a stopping leader arrives during the election of the next one. A session stream may have been redirected,
+    // where etcd would have kept it open.
+    const graceMs = isSessionStream(call) ? lastingMs(settings) : electionTimeoutMs(settings);
+    if (log.leaderAgeMs < graceMs) return undefined;
 
     const error = this.#leaderError(call);
     return error && { error, holdMs: 0 };
   }
 
   /** Returns the error that ends a stream which has been open for `openMs`. */
-  forOpenStream(call: GrpcCall, openMs: number): EtcdError | undefined {
-    const { availability, log, settings } = this.#server;
-    const graceMs = lastingMs(settings);
-    if (!this.#movesStream(call)) return log.leaderAgeMs >= graceMs ? this.#leaderError(call) : undefined;
+  forOpenStream(call: GrpcCall, openMs: number, renewsLeases: boolean): EtcdError | undefined {
+    const { availability, hasLeader, log, settings } = this.#server;
+    const isMoved = this.#movesStream(call);
+    if (!isMoved && log.leaderAgeMs >= lastingMs(settings)) return this.#leaderError(call);
 
-    const stayMs = call.path === keepAlivePath ? keepAliveGraceTicks * settings.tickMs : graceMs;
-    return Math.min(openMs, availability.ageMs) >= stayMs ? this.#moveError(call) : undefined;
+    const savesLeases = renewsLeases && !hasLeader && isSessionStream(call) && this.#mayRedirect(call);
+    if (!isMoved && !savesLeases) return undefined;
+
+    const stayMs = call.path === keepAlivePath ? keepAliveGraceTicks * settings.tickMs : lastingMs(settings);
+    return Math.min(openMs, availability.ageMs) >= stayMs ? this.#redirectError(call) : undefined;
   }
 
   /** Whether etcd responds to this request without a quorum. */
@@ -155,16 +163,7 @@ export class RedirectPolicy {
     if (this.#isInTransit && isResumed) return true;
     if (this.#isStarting) return this.#graceMs(call) === 0;
 
-    if (this.#server.hasLeader) return isWatch(call) && requiresLeader(call);
-    return isResumed && call.path === keepAlivePath;
-  }
-
-  /** A redirect, until the time at which etcd would end the stream for its lack of a leader. */
-  #moveError(call: GrpcCall): EtcdError {
-    const { hasLeader, log, settings } = this.#server;
-    const endMs = requiresLeader(call) ? lastingMs(settings) : requestTimeoutMs(settings);
-    const wouldEnd = !hasLeader && !this.#isInTransit && log.leaderAgeMs >= endMs;
-    return wouldEnd ? errors.noLeader() : this.#redirectError(call);
+    return this.#server.hasLeader && isWatch(call) && requiresLeader(call);
   }
 
   get #isStarting(): boolean {

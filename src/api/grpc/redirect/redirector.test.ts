@@ -19,6 +19,8 @@ interface Caller {
   readonly client?: "other gRPC" | "HTTP" | "in-process";
   readonly requiresLeader?: boolean;
   readonly timeoutMs?: number | undefined;
+  /** Whether a keep-alive stream has sent no renewal. */
+  readonly isIdle?: boolean;
   readonly token?: string;
   readonly parentPath?: string;
   readonly message?: Uint8Array;
@@ -79,7 +81,7 @@ async function setUp(state: "starting" | "healthy" | "leaderless" | "absent" | "
     const call = fakeCall(path, caller);
     if (redirector.admitStream(call)) {
       call.outcome.push("served");
-      redirector.monitor(call);
+      redirector.monitor(call, { renewsLeases: path === keepAlive && caller.isIdle !== true });
     }
     return call;
   };
@@ -294,25 +296,27 @@ describe("streams on a member that cannot serve", () => {
     });
   }
 
-  it("that renew leases for clientv3 move early, and later get `no leader`", async () => {
-    const { member, clock, open, retry } = await setUp("healthy");
-    const [renewals, other] = [
-      open(keepAlive, { requiresLeader: true }),
-      open(keepAlive, { client: "other gRPC" }),
-    ];
+  it("that renew leases for clientv3 move early, and get `no leader` only when etcd would end them", async () => {
+    const { member, clock, open } = await setUp("healthy");
+    const session = { requiresLeader: true };
+    const renewals = open(keepAlive, session);
+    const idle = open(keepAlive, { ...session, isIdle: true });
+    const others = [open(keepAlive), open(keepAlive, { client: "other gRPC" })];
     member.loseLeader();
-    const lostMs = clock.monotonicMs();
     await clock.advance(500);
-    assert.deepEqual([renewals.outcome, other.outcome], [["served", "noConnection"], ["served"]]);
+    assert.deepEqual([renewals.outcome, idle.outcome], [["served", "noConnection"], ["served"]]);
 
-    for (const [requiresLeader, endMs] of [
-      [true, 3_000],
-      [false, 7_000],
-    ] as const) {
-      assert.deepEqual(await retry(() => open(keepAlive, { requiresLeader })), ["noLeader"]);
-      const elapsedMs = clock.monotonicMs() - lostMs;
-      assert.ok(elapsedMs >= endMs && elapsedMs < endMs + 500, `after ${elapsedMs} ms`);
-    }
+    await clock.advance(1_500);
+    const reopened = open(keepAlive, session);
+    await clock.advance(600);
+    assert.deepEqual(reopened.outcome, ["served", "noConnection"]);
+
+    await clock.advance(600);
+    assert.deepEqual(
+      [idle.outcome, open(keepAlive, session).outcome],
+      [["served", "noLeader"], ["noLeader"]],
+    );
+    for (const { outcome } of others) assert.deepEqual(outcome, ["served"]);
   });
 
   it("end on a lagging member only if they are watches that require a leader", async () => {

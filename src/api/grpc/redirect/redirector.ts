@@ -4,7 +4,7 @@ import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { YieldingQueue } from "../../../lib/yielding-queue.ts";
 import { electionTimeoutMs } from "../../../replication/log.ts";
-import type { GrpcCall } from "../../../transport/grpc.ts";
+import type { GrpcCall, OpenStream } from "../../../transport/grpc.ts";
 import { statusOf } from "../handler.ts";
 import { type RedirectingServer, RedirectPolicy, type Rejection } from "./policy.ts";
 
@@ -13,9 +13,11 @@ const healthySweepMs = 10_000;
 /** No connection ends before an impairment has lasted this many election timeouts, or before it is that old itself. */
 const drainTimeouts = 2;
 
-interface OpenStream {
+type StreamHandler = Pick<OpenStream, "renewsLeases" | "beforeEnd">;
+
+interface MonitoredStream {
   readonly openedMs: number;
-  readonly beforeEnd: (() => void) | undefined;
+  readonly handler: StreamHandler;
 }
 
 export class Redirector {
@@ -24,7 +26,7 @@ export class Redirector {
   /** Held calls, which count against the request budget, and the functions that continue them. */
   readonly #held = new Map<GrpcCall, { readonly timer: Timer; readonly resume: () => void }>();
   readonly #releases: YieldingQueue<GrpcCall>;
-  readonly #open = new Map<GrpcCall, OpenStream>();
+  readonly #open = new Map<GrpcCall, MonitoredStream>();
   readonly #sweep: YieldingQueue<GrpcCall>;
   #isPolling = false;
   #sweptMs = 0;
@@ -65,9 +67,9 @@ export class Redirector {
     return false;
   }
 
-  /** Ends a stream when this member can no longer serve it. `beforeEnd` may send a last response. */
-  monitor(call: GrpcCall, beforeEnd?: () => void): void {
-    this.#open.set(call, { openedMs: this.#server.clock.monotonicMs(), beforeEnd });
+  /** Ends a stream when this member can no longer serve it. */
+  monitor(call: GrpcCall, handler: StreamHandler = {}): void {
+    this.#open.set(call, { openedMs: this.#server.clock.monotonicMs(), handler });
     this.#openedSinceSweep++;
     call.onCancel(() => this.#open.delete(call));
     if (!this.#isPolling) this.#schedulePoll();
@@ -148,10 +150,11 @@ export class Redirector {
       return;
     }
 
-    const error = this.#policy.forOpenStream(call, this.#server.clock.monotonicMs() - stream.openedMs);
+    const openMs = this.#server.clock.monotonicMs() - stream.openedMs;
+    const error = this.#policy.forOpenStream(call, openMs, stream.handler.renewsLeases === true);
     if (error === undefined) return;
 
-    stream.beforeEnd?.();
+    stream.handler.beforeEnd?.();
     this.#fail(call, error);
   }
 }
