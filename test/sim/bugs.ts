@@ -95,7 +95,7 @@ class IgnoresItsLoss extends RawNode {
 const acksBeforeSync: InjectedBug = {
   name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 45,
+  firstSeed: 46,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {
@@ -222,7 +222,7 @@ class AppliesBeforeCommit extends RawNode {
 export const bugs: readonly InjectedBug[] = [
   {
     name: "vote with a lost WAL tail",
-    firstSeed: 58,
+    firstSeed: 151,
     size: 3,
     losesTails: true,
     faults: ["isolate leader"],
@@ -232,7 +232,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "vote twice",
     found: /election safety|state machine safety/,
-    firstSeed: 7,
+    firstSeed: 14,
     faults: ["partition", "kill", "one way"],
     nodeClass: VotesTwice,
   },

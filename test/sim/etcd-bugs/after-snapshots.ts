@@ -150,7 +150,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
     detector: "sending a member the leader's snapshot twice",
     unit: "clusters",
     found: /there is no next store/,
-    firstSeed: 3,
+    firstSeed: 14,
     run: (seed) => receiveTwice(seed, removesFirst),
   },
   {

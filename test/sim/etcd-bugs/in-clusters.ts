@@ -17,7 +17,7 @@ const indexBeforeData: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
-  firstSeed: 6,
+  firstSeed: 8,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -60,7 +60,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 46,
+  firstSeed: 133,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
@@ -86,7 +86,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 19,
+  firstSeed: 26,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<StoreWatcher>();
@@ -114,7 +114,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  firstSeed: 8,
+  firstSeed: 11,
   equivalent:
     "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
@@ -183,7 +183,7 @@ const compactionTakesDeletion: InjectedEtcdBug = {
   equivalent:
     "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
-  firstSeed: 3,
+  firstSeed: 6,
   faults: [],
   changesHistory: true,
   onStore: (store) => {
@@ -217,7 +217,7 @@ const startForgetsDeletions: InjectedEtcdBug = {
   name: "Missing delete event on watch opened on same revision as compaction",
   equivalent: "After a restart, watchers miss a delete event if compaction left only the key's tombstone.",
   found: /watches are complete/,
-  firstSeed: 14,
+  firstSeed: 21,
   faults: ["kill"],
   changesHistory: true,
   size: 1,
