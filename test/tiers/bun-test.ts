@@ -20,26 +20,48 @@ export const engineSettings = {
   MIMALLOC_PURGE_DELAY: "10000",
 };
 
-/**
- * Runs `files`, which are relative to the repository, and prints only failures and the summary. This process's arguments are
- * passed to `bun test` after `flags`.
- */
+// Arguments such as `./src/codec` select files, and the others are flags of `bun test`.
+const isPath = (arg: string) => /^(\.\/)?(src|test)(\/|$)/.test(arg);
+const ownArgs = process.argv.slice(2);
+const prefixes = ownArgs.filter(isPath).map((path) => path.replace(/^\.\//, ""));
+const ownFlags = ownArgs.filter((arg) => !isPath(arg));
+
+/** A path or a name pattern may match nothing in one run. `finishWith` fails if no test has passed in any. */
+const noTests: Counts = { passed: 0, failed: 0, skipped: 0 };
+
+/** Runs those of `files` that this process's arguments select, and prints only failures and the summary. */
 export async function bunTest(
   files: readonly string[],
   flags: readonly string[],
   variables: NodeJS.ProcessEnv = {},
 ): Promise<Counts> {
+  const selected = files.filter(
+    (file) => prefixes.length === 0 || prefixes.some((path) => file.startsWith(path)),
+  );
+  if (selected.length === 0) {
+    console.log(`None of these test files is below ${prefixes.join(" or ")}.`);
+    return noTests;
+  }
+
   // The list is too long for a command line on Windows.
   const list = join(scratchDir("files"), "list");
-  writeFileSync(list, files.map((file) => `./${file}\n`).join(""));
+  writeFileSync(list, selected.map((file) => `./${file}\n`).join(""));
 
-  const args = ["test", `--timeout=${testMsMax}`, "--only-failures", `--files-from=${list}`, ...flags];
-  const { status, stderr } = await exec(process.execPath, [...args, ...process.argv.slice(2)], {
+  const args = [
+    "test",
+    `--timeout=${testMsMax}`,
+    "--only-failures",
+    `--files-from=${list}`,
+    ...flags,
+    ...ownFlags,
+  ];
+
+  const { status, stderr } = await exec(process.execPath, args, {
     cwd: repository,
     // A shell in which someone has followed the guides has variables such as ETCDCTL_ENDPOINTS.
     env: { ...cleanEnvironment(), ...variables },
     echo: true,
     timeoutMs: runMsMax,
   });
-  return withExitStatus(bunCountsOf(stderr), status);
+  return / matched 0 tests\./.test(stderr) ? noTests : withExitStatus(bunCountsOf(stderr), status);
 }

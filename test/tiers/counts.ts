@@ -7,14 +7,14 @@ export interface Counts {
   readonly skipped: number;
 }
 
-/** Each pattern captures one count. Returns undefined if any but `skips` is missing from `output`. */
+/** Each pattern captures one count, in its last match, because tests can print similar lines. Returns undefined if any but `skips` is missing from `output`. */
 export function countsOf(
   output: string,
   passes: RegExp,
   skips: RegExp,
   ...failures: RegExp[]
 ): Counts | undefined {
-  const count = (pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+  const count = (pattern: RegExp) => Number([...output.matchAll(new RegExp(pattern, "gm"))].at(-1)?.[1]);
   const passed = count(passes);
   const failed = failures.reduce((total, pattern) => total + count(pattern), 0);
   return Number.isNaN(passed + failed) ? undefined : { passed, failed, skipped: count(skips) || 0 };

@@ -1,4 +1,4 @@
-/** `npm test`: runs the fast tier from source, on Bun. Any arguments are passed to `bun test`. */
+/** `npm test`: runs the fast tier from source, on Bun. Arguments are paths that select files, or flags of `bun test`. */
 import { bunTest, engineSettings } from "./bun-test.ts";
 import { finishWith } from "./counts.ts";
 import { testFiles } from "./files.ts";
@@ -8,5 +8,7 @@ const workers = 2;
 
 const counts = await bunTest(testFiles("fast"), [`--parallel=${workers}`, "--no-isolate"], engineSettings);
 
-console.log("\nThis was the fast tier. The next one is: npm run test:integration");
+console.log(
+  "\nThis was the fast tier. Before you submit a change: npm run check && npm run test:integration",
+);
 finishWith(counts);

@@ -1,5 +1,5 @@
 /**
- * `npm run test:integration`: runs the integration tier on Bun. Any arguments are passed to `bun test`.
+ * `npm run test:integration`: runs the integration tier on Bun. Arguments are paths that select files, or flags of `bun test`.
  *
  * The tests start hundreds of processes and threads, each of which would load its modules from source. This script
  * compiles them first, into a temporary directory so that they are never out of date. Plain `bun test` uses the sources.

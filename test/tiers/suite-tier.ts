@@ -18,13 +18,13 @@ const { values: options, positionals } = parseArgs({
     help: { type: "boolean", short: "h", default: false },
   },
 });
-const [tier] = positionals;
-if (options.help) {
+const [tier, ...others] = positionals;
+if (options.help || others.length > 0) {
   console.log(`usage: npm run test:${tier} -- [options]
   --only REGEX    run only the variants whose names match
   --server PATH   the server binary (default: compile dist/etclite first)
   --list          run nothing; print the names of the variants`);
-  process.exit(0);
+  process.exit(options.help ? 0 : 2);
 }
 
 const pattern = new RegExp(options.only);

@@ -32,7 +32,7 @@ const variantSchema = z.strictObject({
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
    * By default, one variant runs per core, and the `long` ones start first. A `background` variant has a low priority and
-   * uses the CPU time that those leave. Variants that assert on latency run `alone`, afterwards.
+   * uses the CPU time that those leave. Variants that assert on latency, or rebuild dist/npm, run `alone`, afterwards.
    */
   schedule: z.enum(["long", "background", "alone"]).optional(),
 });

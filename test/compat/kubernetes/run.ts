@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../framework/exec.ts";
 import { PostgresServer } from "../../framework/postgres.ts";
-import { Report } from "../../framework/report.ts";
+import { Report, requiresTools } from "../../framework/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../framework/scratch.ts";
 import { select } from "../../framework/select.ts";
 import { kubernetesVersion, tool } from "../../framework/tools.ts";
@@ -158,9 +158,9 @@ function skipIfModulesUnavailable(error: unknown): never {
   skipSuite(`cannot download its Go modules: ${reason.trim()}`);
 }
 
-/** Reports the suite as skipped and exits with status 0. */
+/** Reports the suite as skipped and exits: with status 0, unless its tools are required. */
 function skipSuite(why: string): never {
   console.log(`SKIP kubernetes  ${why}`);
   console.log("1 skipped\n0 passed, 0 failed");
-  process.exit(0);
+  process.exit(requiresTools ? 1 : 0);
 }

@@ -168,8 +168,7 @@ function nameOf(batch: readonly string[]): string {
 async function runBatch(runtime: Runtime, binary: string, batch: readonly string[]): Promise<Counts> {
   const entry = join(dir, `${++batchCount}.test.ts`);
   writeFileSync(entry, batch.map((file) => `import "${pathToFileURL(join(repository, file))}";\n`).join(""));
-  const hasDriverTests =
-    runtime.name === "node" && batch.some((file) => /\/sqlite(-backend)?\.test/.test(file));
+  const hasDriverTests = runtime.name === "node" && batch.some((file) => /\/sqlite(-backend)?\./.test(file));
   const preload = hasDriverTests ? [`--import=${new URL("./with-better-sqlite3.ts", import.meta.url)}`] : [];
   const result = await exec(binary, [...runtime.test, ...preload, entry], {
     cwd: repository,
