@@ -203,7 +203,7 @@ export class Listener {
     else this.#serveAfter(hold, socket);
   }
 
-  /** A hold can last for hours, so it keeps no connection that has closed. */
+  /** A hold can last for hours. A socket with unread bytes does not notice its client's close, so the connection limit evicts those. */
   #serveAfter(hold: Promise<void>, socket: Socket): void {
     const waiting = this.#held.get(hold) ?? new Set();
     if (!this.#held.has(hold)) {

@@ -52,9 +52,14 @@ export const observePath = "/v3electionpb.Election/Observe";
 
 const isWatch = ({ path }: GrpcCall): boolean => path === watchPath || path === observePath;
 
-/** The stream on which clientv3 renews all its leases. It always requires a leader, and is reopened after any error. */
-const isSessionStream = (call: GrpcCall): boolean =>
-  call.path === keepAlivePath && followsRedirects(call) && requiresLeader(call);
+/**
+ * Whether this is the stream on which clientv3 renews all its leases, and which it reopens after any error. A client with a token
+ * must log in for that. Without a quorum it could not, and so would never learn that there is no leader.
+ */
+function isSessionStream(call: GrpcCall): boolean {
+  const isOfSessions = call.path === keepAlivePath && followsRedirects(call) && requiresLeader(call);
+  return isOfSessions && tokenOf(call.metadata) === undefined;
+}
 
 /** Whether this member must catch up before it can identify the caller. */
 function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): boolean {
@@ -91,6 +96,9 @@ export class RedirectPolicy {
 
     const isSentOn = this.#isInTransit && followsRedirects(call);
     if (lacksLeader && !isSentOn) return asEtcd;
+
+    // Nothing repeats an Observe call, so it waits for the leader like a watch.
+    if (call.path === observePath && !this.#isInTransit) return undefined;
 
     const mayBeLocal = !lacksLeader && !hasNewerToken(server, call);
     if (mayBeLocal && this.#hasLocalResponse(call, message)) return undefined;

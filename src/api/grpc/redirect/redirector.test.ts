@@ -301,6 +301,7 @@ describe("streams on a member that cannot serve", () => {
     const session = { requiresLeader: true };
     const renewals = open(keepAlive, session);
     const idle = open(keepAlive, { ...session, isIdle: true });
+    const loggedIn = open(keepAlive, { ...session, token: "known" });
     const others = [open(keepAlive), open(keepAlive, { client: "other gRPC" })];
     member.loseLeader();
     await clock.advance(500);
@@ -316,6 +317,7 @@ describe("streams on a member that cannot serve", () => {
       [idle.outcome, open(keepAlive, session).outcome],
       [["served", "noLeader"], ["noLeader"]],
     );
+    assert.deepEqual(loggedIn.outcome, ["served", "noLeader"]);
     for (const { outcome } of others) assert.deepEqual(outcome, ["served"]);
   });
 
@@ -374,8 +376,10 @@ describe("streams on a member that cannot serve", () => {
   });
 
   it("are opened as in etcd after the first election timeout", async () => {
-    const { clock, open } = await setUp("leaderless");
+    const { clock, open, request } = await setUp("leaderless");
     await clock.advance(1_100);
+    assert.deepEqual(request(observe, { requiresLeader: true }).outcome, ["noLeader"]);
+    assert.deepEqual(request(observe).outcome, ["served"]);
     assert.deepEqual(open(watch, { requiresLeader: true }).outcome, ["noLeader"]);
     assert.deepEqual(open(watch).outcome, ["served"]);
   });
