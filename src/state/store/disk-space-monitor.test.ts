@@ -82,7 +82,7 @@ describe("DiskSpaceMonitor", () => {
     }
     assert.deepEqual([disk.reserved, countLogs(/using the reserve/)], [48 * MiB, 1]);
 
-    disk.othersBytes = 800 * MiB;
+    disk.othersBytes = 896 * MiB;
     await clock.advance(10_000);
     assert.deepEqual([monitor.usesReserve, disk.reserved], [false, 64 * MiB]);
   });

@@ -344,7 +344,8 @@ export class DiskSpaceMonitor {
 
     const availableBytes = space?.availableBytes ?? Number.POSITIVE_INFINITY;
     const freeBytes = Math.min(availableBytes, this.#spareBytes(monitored));
-    if (freeBytes >= 2 * disk.reserveBytes) return disk.createReserve(disk.reserveBytes, this.#signal);
+    const leftBytes = freeBytes + (reserved ?? 0) - disk.reserveBytes;
+    if (leftBytes >= disk.reserveBytes) return disk.createReserve(disk.reserveBytes, this.#signal);
 
     // The disk has never had space for a reserve.
     if (reserved === undefined) return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
