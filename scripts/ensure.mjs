@@ -33,11 +33,11 @@ On older hardware, build the npm package on another host with \`npm run pack\`, 
   process.exit(status);
 }
 
-/** Runs a package manager with its output on stderr, and resolves to its exit code. */
+/** Runs a package manager, which prints its errors on stderr, and resolves to its exit code. */
 async function run(command, args) {
   const child = spawn(command, args, {
     cwd: root,
-    stdio: ["ignore", 2, 2],
+    stdio: ["ignore", "ignore", "inherit"],
     shell: command === "npm" && process.platform === "win32",
   });
   const [code] = await once(child, "exit");
