@@ -8,7 +8,7 @@ import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { type Report, withTimeout } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import { type ControlPlanes, type Member, stopStore } from "./control-planes.ts";
-import type { KubeClient, Watch } from "./kube-client.ts";
+import type { KubeClient, KubeList, Watch } from "./kube-client.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 
 export async function restartChecks(context: Context): Promise<void> {
@@ -103,8 +103,7 @@ export async function clusterChecks(world: ControlPlanes, report: Report): Promi
   }
   if (world.hasSharedLog)
     await report.check("one of three members serves alone", () => lastMember(context), 240_000);
-  else
-    await report.check("the API server notices the loss of the quorum", () => quorumLoss(context), 240_000);
+  else await quorumChecks(context);
   await report.check("a second API server sees what the first one wrote", () => secondApi(context), 240_000);
   await api.stop();
   await stopStore(members);
@@ -198,6 +197,16 @@ async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round
   console.log(writer.summary());
 }
 
+async function quorumChecks(context: Context): Promise<void> {
+  const { report } = context;
+  await report.check("the API server notices the loss of the quorum", () => quorumLoss(context), 240_000);
+  await report.check(
+    "watches and writes recover from a short loss of the quorum after a compaction",
+    () => shortQuorumLoss(context),
+    240_000,
+  );
+}
+
 /** The remaining member redirects its clients, and must still end the watches of one that finds no other member. */
 async function quorumLoss(context: Context): Promise<void> {
   const { world, members, api } = context;
@@ -220,6 +229,65 @@ async function quorumLoss(context: Context): Promise<void> {
   await Promise.all(lost.map((member) => world.restart(member, members)));
   await eventually("the API server is ready again", isReady, limits);
   await client.create(path, configMap("after"));
+}
+
+/** Longer than a request timeout. */
+const quorumLossMs = 8_000;
+
+/**
+ * Freezes two members while ConfigMaps are written and Secrets are only watched. The remaining member ends the API server's watches
+ * with `no leader`. Also with etcd, a quiet one can then find its revision compacted, so that the API server ends its clients' watches.
+ */
+async function shortQuorumLoss(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const { client } = api;
+  const inNamespace = await namespace(context, "short-quorum");
+  const [configMaps, secrets] = [inNamespace("configmaps"), inNamespace("secrets")];
+  const watch = await untilWatchWorks(client, secrets, await listAndWatch(client, secrets));
+
+  const writer = new Writer(client, configMaps);
+  const writeMore = (what: string) => {
+    const count = writer.acknowledged.length + 50;
+    return eventually(what, () => writer.acknowledged.length >= count, { timeoutMs: 60_000 });
+  };
+  const frozen = members.slice(1);
+  try {
+    await writeMore("writes succeed");
+    const { resourceVersion } = (await listOnceCached(client, configMaps)).metadata;
+    await world.ctl(members[0]!, "compact", resourceVersion);
+
+    for (const { server } of frozen) server.signal("SIGSTOP");
+    await sleep(quorumLossMs);
+    for (const { server } of frozen) server.signal("SIGCONT");
+    await writeMore("writes continue");
+  } finally {
+    await writer.stop();
+  }
+
+  (await untilWatchWorks(client, secrets, watch)).close();
+  assertWritesExist(await listOnceCached(client, configMaps), writer);
+  assert.ok(writer.longestMs < 30_000, `no write for ${writer.longestMs} ms`);
+  console.log(writer.summary());
+}
+
+/** The API server responds with status 429 while it fills a cache again. */
+function listOnceCached(client: KubeClient, path: string): Promise<KubeList> {
+  return eventually(`${path} is listed`, () => client.list(path), { retryOnError: true });
+}
+
+async function listAndWatch(client: KubeClient, path: string): Promise<Watch> {
+  const { resourceVersion } = (await listOnceCached(client, path)).metadata;
+  return client.watch(path, { resourceVersion });
+}
+
+/** Resolves to a watch that has received a new object. Like an informer, this replaces a watch that ends, but not one that stays silent. */
+async function untilWatchWorks(client: KubeClient, path: string, watch: Watch): Promise<Watch> {
+  const { name } = (await client.create(path, { metadata: { generateName: "probe-" } })).metadata;
+  const hasEvent = () =>
+    watch.events.some(({ type, object }) => type === "ADDED" && object.metadata.name === name);
+  await eventually("the watch receives the object or ends", () => hasEvent() || watch.ended !== undefined);
+
+  return hasEvent() ? watch : untilWatchWorks(client, path, await listAndWatch(client, path));
 }
 
 /** A shared log needs no quorum, so writes and watches continue through the remaining member. */
@@ -248,15 +316,19 @@ export async function assertNothingLost(
   writer: Writer,
   watch: Watch,
 ): Promise<void> {
-  const present = new Set((await client.list(path)).items.map(({ metadata }) => metadata.name));
-  const lost = writer.acknowledged.filter((name) => !present.has(name));
-  assert.deepEqual(lost, [], "acknowledged writes are missing");
+  assertWritesExist(await client.list(path), writer);
   const last = writer.acknowledged.at(-1);
   await watch.until("the watch receives the last write", ({ object }) => object.metadata.name === last);
   const received = watch.changes();
   assert.equal(new Set(received).size, received.length, "duplicate watch events");
   const missing = writer.acknowledged.filter((name) => !received.includes(`ADDED ${name}`));
   assert.deepEqual(missing, [], "acknowledged writes are missing from the watch");
+}
+
+function assertWritesExist({ items }: KubeList, writer: Writer): void {
+  const present = new Set(items.map(({ metadata }) => metadata.name));
+  const lost = writer.acknowledged.filter((name) => !present.has(name));
+  assert.deepEqual(lost, [], "acknowledged writes are missing");
 }
 
 async function leaderOf(world: ControlPlanes, members: readonly Member[]): Promise<Member> {
