@@ -66,7 +66,9 @@ export function describeRound(round: Round): string {
 }
 
 export function describeErrors(server: Server, { library, records }: LibraryResult): string[] {
-  const failed = records.flatMap(callsOf).filter(hasFailed);
+  const observations = records.flatMap((record) => record.observations);
+  const failedWaits = observations.filter((observation) => observation.kind === "failed wait");
+  const failed = [...records.flatMap(callsOf).filter(hasFailed), ...failedWaits];
   const byError = Map.groupBy(failed, ({ error = "succeeded too late" }) =>
     error
       .replace(/(?<=exceeded) after .*|request to .* ms: /, "")
@@ -76,12 +78,12 @@ export function describeErrors(server: Server, { library, records }: LibraryResu
   return [...byError].map(([error, calls]) => `  ${server}, ${library.name}: ${calls.length} x ${error}`);
 }
 
-/** Formats the table in DESIGN.md. A cell has the medians of failed calls, late or missed events, and lost locks. */
+/** Formats the table in DESIGN.md. A cell has the medians of failed calls, late or missed events, and lost locks or failed waits. */
 export function resultTable(results: ReadonlyMap<Fault, readonly Round[]>): string {
   const groups: readonly Measure[][] = [
     ["failed writes", "failed reads"],
     ["late events", "missed events"],
-    ["lost leases"],
+    ["lost leases", "failed waits"],
   ];
 
   function cell(rounds: readonly Round[], at: number): string {

@@ -47,6 +47,11 @@ describe("the availability suite's counts", () => {
     assert.deepEqual(problemsOf([lock, put, event], { wasLockDeleted: true }), { "lost leases": 1 });
     assert.deepEqual(problemsOf([lock, put, event, { key, kind: "lost", endMs: 5 }]), { "lost leases": 1 });
   });
+
+  it("include a failed wait, apart from the failed calls", () => {
+    const wait = { key, kind: "failed wait", error: "compacted", endMs: 5 } as const;
+    assert.deepEqual(problemsOf([lock, put, event, wait]), { "failed waits": 1 });
+  });
 });
 
 describe("the availability suite's verdict", () => {

@@ -14,6 +14,7 @@ export const measures = [
   "late events",
   "missed events",
   "lost leases",
+  "failed waits",
 ] as const;
 
 export type Measure = (typeof measures)[number];
@@ -74,6 +75,7 @@ export function countClient(record: ClientRecord, noticed: Period): Counts {
     "late events": late.length,
     "missed events": applied.length - delivered.length,
     "lost leases": Number(hadLock && isLockGone),
+    "failed waits": observations.filter(({ kind }) => kind === "failed wait").length,
   };
 }
 

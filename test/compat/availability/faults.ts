@@ -34,6 +34,8 @@ export interface Fault {
   readonly hitsLeader?: boolean;
   /** The cluster under test has one member that runs etcd, which leads at first. */
   readonly isMixed?: boolean;
+  /** The history is compacted just before the fault, so a watch that is reopened at its last event fails. */
+  readonly followsCompaction?: boolean;
   /** Gives every member a disk of this size. */
   readonly diskBytes?: number;
   readonly needsPausableDisk?: boolean;
@@ -48,6 +50,8 @@ const memoryLimitBytes = 64 * mebibyte;
 export const diskBytes = 256 * mebibyte;
 /** Clients back off before they reconnect to a member that has restarted. */
 const reconnectMs = 4_000;
+/** Longer than a request timeout, and shorter than the TTL of the clients' locks. */
+const quorumLossMs = 8_000;
 
 export const faults: readonly Fault[] = [
   {
@@ -98,6 +102,12 @@ export const faults: readonly Fault[] = [
     title: "A follower can receive from its peers, but not send",
     redirectsLate: true,
     apply: partitionOutbound,
+  },
+  {
+    name: "lost-quorum",
+    title: "Two members are frozen for 8 s, after a compaction",
+    followsCompaction: true,
+    apply: loseQuorum,
   },
   {
     name: "slow-disk",
@@ -201,6 +211,18 @@ async function partitionOutbound(site: Site, hold: () => Promise<void>): Promise
   for (const peer of peersOf(site)) site.network.cut(site.victim.name, peer.name, "hold");
   await hold();
   site.network.healAll();
+}
+
+/**
+ * The peers are frozen, because watches on a killed member would lose their position with either server. This does not call `hold`,
+ * whose new clients would watch from a compacted revision.
+ */
+async function loseQuorum(site: Site): Promise<void> {
+  for (const peer of peersOf(site)) peer.pause();
+  await sleep(quorumLossMs);
+
+  for (const peer of peersOf(site)) peer.resume();
+  await sleep(reconnectMs);
 }
 
 function slowDownDisk({ pausableDisk }: Site, hold: () => Promise<void>): Promise<void> {

@@ -58,11 +58,12 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   await using cleanup = new AsyncDisposableStack();
   const site = await startSite(fault, options, cleanup);
 
+  const hasWaiters = fault.followsCompaction === true;
   const processes: ClientProcess[] = [];
   for (const library of libraries) {
     const { urls } = site.cluster;
     const endpoints = library.balancer ? [await startBalancer(library.balancer, urls, dir, cleanup)] : urls;
-    const clients = new ClientProcess(library, { endpoints, intervalMs, timeoutMs, ttlSeconds });
+    const clients = new ClientProcess(library, { endpoints, intervalMs, timeoutMs, ttlSeconds, hasWaiters });
     cleanup.defer(() => clients.kill());
     processes.push(clients);
 
@@ -73,6 +74,7 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   await Promise.all(processes.map(startEarlyClients));
   for (const clients of processes) assertUndisturbed(clients);
 
+  const compacted = fault.followsCompaction ? await compactHistory(site.victim) : [];
   const noticed: Period = { fromMs: 0, toMs: 0 };
   await fault.apply(site, async () => {
     await sleep(noticeMs);
@@ -86,7 +88,7 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   await sleep(recoveryMs);
   await Promise.all(processes.map((clients) => clients.stopCalls()));
 
-  const history = await readHistory(await site.cluster.waitForLeader());
+  const history = await readHistory(await site.cluster.waitForLeader(), compacted);
   const collect = () => processes.map((clients) => resultOf(clients, history, noticed));
   const areEventsMissing = () => collect().some(({ counts }) => counts["missed events"] > 0);
   const deadlineMs = nowMs() + timeoutMs;
@@ -145,14 +147,25 @@ export function assertSick({ client }: ClusterMember): Promise<void> {
   return assert.rejects(client.put("probe", "", { timeoutMs }), "the fault had no effect on its victim");
 }
 
-/** Returns all changes that the cluster has applied. */
-async function readHistory({ client }: ClusterMember): Promise<Event[]> {
+/** Compacts at the current revision, and returns the changes up to it. */
+async function compactHistory(member: ClusterMember): Promise<Event[]> {
+  const history = await readHistory(member, []);
+  await member.client.compact(lastRevisionOf(history));
+  return history;
+}
+
+const lastRevisionOf = (history: readonly Event[]) => history.at(-1)?.revision ?? 0;
+
+/** Returns all changes that the cluster has applied, starting with the `compacted` ones. */
+async function readHistory({ client }: ClusterMember, compacted: readonly Event[]): Promise<Event[]> {
   const lastRevision = await eventually("the cluster accepts a write", () => client.put("end", ""), {
     retryOnError: true,
   });
-  const history: Event[] = [];
-  const watch = client.watchAll(1, ({ events }) => history.push(...events.map(eventOf)));
-  await eventually("the history is read", () => (history.at(-1)?.revision ?? 0) >= lastRevision);
+  const history = [...compacted];
+  const watch = client.watchAll(lastRevisionOf(compacted) + 1, ({ events }) =>
+    history.push(...events.map(eventOf)),
+  );
+  await eventually("the history is read", () => lastRevisionOf(history) >= lastRevision);
   watch.cancel();
   return history;
 }

@@ -13,6 +13,8 @@ export interface WorkloadSettings {
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly ttlSeconds: number;
+  /** Whether each client of clientv3 also waits for a lock and in an election, until `stop`. The other libraries ignore this. */
+  readonly hasWaiters: boolean;
 }
 
 export interface Call {
@@ -29,6 +31,8 @@ type Outcome =
   | { readonly kind: "event"; readonly revision: number }
   /** The library has reported the loss of the lock. */
   | { readonly kind: "lost" }
+  /** A wait for a lock or in an election has failed, or has outlasted the holder. */
+  | { readonly kind: "failed wait"; readonly error: string }
   /** The client's last call has completed. */
   | { readonly kind: "done" };
 

@@ -20,7 +20,11 @@ var settings struct {
 	Endpoints             []string
 	IntervalMs, TimeoutMs time.Duration
 	TTLSeconds            int
+	HasWaiters            bool
 }
+
+// waiterTTLSeconds outlasts a trial, so that no wait ends because a lease has expired.
+const waiterTTLSeconds = 300
 
 type fields = map[string]any
 
@@ -113,8 +117,37 @@ func (w worker) watch() {
 	}
 }
 
+// startWaiters waits for a lock and in an election, whose holder leaves when stop is done.
+func (w worker) startWaiters(stop context.Context, calls *sync.WaitGroup) {
+	holder, err := concurrency.NewSession(w.client, concurrency.WithTTL(waiterTTLSeconds))
+	must(err)
+	waiter, err := concurrency.NewSession(w.client, concurrency.WithTTL(waiterTTLSeconds))
+	must(err)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	mutex, election := w.key+"/mutex", w.key+"/election"
+	must(concurrency.NewMutex(holder, mutex).Lock(ctx))
+	must(concurrency.NewElection(holder, election).Campaign(ctx, "holder"))
+
+	reportFailure := func(call string, err error) {
+		if err != nil {
+			w.report("failed wait", fields{"error": call + ": " + err.Error()})
+		}
+	}
+	calls.Go(func() { reportFailure("Lock", concurrency.NewMutex(waiter, mutex).Lock(ctx)) })
+	calls.Go(func() { reportFailure("Campaign", concurrency.NewElection(waiter, election).Campaign(ctx, "waiter")) })
+
+	context.AfterFunc(stop, func() {
+		reportFailure("Close", holder.Close())
+		time.AfterFunc(settings.TimeoutMs*time.Millisecond, cancel)
+	})
+}
+
 func (w worker) run(ctx context.Context) {
 	var calls sync.WaitGroup
+	if settings.HasWaiters {
+		w.startWaiters(ctx, &calls)
+	}
 	go w.watch()
 	calls.Go(w.lock)
 
