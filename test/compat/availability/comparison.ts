@@ -2,6 +2,7 @@
 import { table } from "../../framework/table.ts";
 import { callsOf, hasFailed, isWorse, type Measure, measures, median } from "./counts.ts";
 import type { Fault } from "./faults.ts";
+import type { Library } from "./libraries.ts";
 import type { LibraryResult } from "./trial.ts";
 
 const servers = ["etcd", "etclite"] as const;
@@ -13,7 +14,7 @@ export type Round = Record<Server, readonly LibraryResult[]>;
 /** In a sick state that a library can escape, these must be zero even if they are not with etcd. */
 const zeroWhenSick: readonly Measure[] = ["failed once noticed", "missed events", "lost leases"];
 
-type FaultTraits = Pick<Fault, "isSickState" | "closesPorts" | "redirectsLate">;
+type FaultTraits = Pick<Fault, "isSickState" | "closesPorts" | "holdsConnections" | "redirectsLate">;
 
 /** The early clients of one library that use the victim. */
 const victimClientCount = 3;
@@ -21,13 +22,25 @@ const victimClientCount = 3;
 /** Returns the excess over etcd that is accepted. docs/reference/differences.md has the figures. */
 function allowanceOf(fault: FaultTraits, { library, counts }: LibraryResult, measure: Measure): number {
   const isFailure = measure.startsWith("failed");
-  const staysOpen = fault.redirectsLate || (fault.isSickState && !fault.closesPorts);
-  if (staysOpen && library.ignoresRedirects) {
-    if (measure === "late events") return counts.calls / 4;
-    if (isFailure) return library.repeatsRefusedCalls ? victimClientCount : counts.calls / 4;
+  const isUnreachable = fault.closesPorts || fault.holdsConnections;
+  const staysOpen = fault.redirectsLate || (fault.isSickState && !isUnreachable);
+
+  // An event counts as late only if its put has succeeded, which more puts do than with etcd.
+  if (staysOpen && measure === "late events" && !library.movesWatches) return counts.calls / 4;
+
+  if (staysOpen && isFailure && library.ignoresRedirects) {
+    return library.repeatsRefusedCalls ? victimClientCount : counts.calls / 4;
   }
 
   return library.losesCallAfterGoaway && isFailure ? victimClientCount : 0;
+}
+
+/** Whether the library's clients avoid this kind of loss once the victim has noticed its fault. */
+function canEscape(fault: FaultTraits, library: Library, measure: Measure): boolean {
+  if (fault.closesPorts) return true;
+  if (fault.holdsConnections) return !library.waitsForSilentMember;
+  if (measure === "lost leases" && library.leavesKeepAlivesBehind) return false;
+  return fault.isSickState === true && library.followsRedirects === true;
 }
 
 /** Describes each count by which etclite is worse. */
@@ -37,11 +50,10 @@ export function shortfalls(fault: FaultTraits, rounds: readonly Round[]): string
 
   return rounds[0]!.etclite.flatMap((result, at) => {
     const { library } = result;
-    const canEscape = fault.closesPorts || (fault.isSickState && library.followsRedirects);
 
     return compared.flatMap((measure) => {
       const countsOf = (server: Server) => rounds.map((round) => round[server][at]!.counts[measure]);
-      const mustBeZero = canEscape && zeroWhenSick.includes(measure);
+      const mustBeZero = canEscape(fault, library, measure) && zeroWhenSick.includes(measure);
       const reference = mustBeZero ? [0] : countsOf("etcd");
       const allowance = mustBeZero ? 0 : allowanceOf(fault, result, measure);
 

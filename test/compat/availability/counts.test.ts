@@ -83,6 +83,11 @@ describe("the availability suite's verdict", () => {
     assert.equal(shortfalls({}, rounds).length, 0);
     assert.equal(shortfalls({ isSickState: true }, rounds).length, 1);
   });
+
+  it("does not excuse a watch that has lost its position, or a failed wait", () => {
+    assert.equal(shortfalls({}, [round(0, 1, "missed events")]).length, 1);
+    assert.equal(shortfalls({}, [round(0, 1, "failed waits")]).length, 1);
+  });
 });
 
 it("has a row of results for each fault of the availability suite", () => {

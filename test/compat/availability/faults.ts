@@ -28,6 +28,8 @@ export interface Fault {
   readonly isSickState?: boolean;
   /** A sick state in which the victim closes its client ports, which every client understands. */
   readonly closesPorts?: boolean;
+  /** A sick state in which the victim accepts connections and lets them wait, which most clients understand. */
+  readonly holdsConnections?: boolean;
   /** The victim has a leader, and redirects its clients only once it is a request timeout behind. */
   readonly redirectsLate?: boolean;
   /** By default, the victim is a follower. */
@@ -66,7 +68,7 @@ export const faults: readonly Fault[] = [
     name: "catching-up",
     title: "A follower catches up over a slow link",
     isSickState: true,
-    closesPorts: true,
+    holdsConnections: true,
     apply: catchUpSlowly,
   },
   {

@@ -14,14 +14,20 @@ export interface Library {
   readonly cwd?: string;
   /** If set, this is its only endpoint. Otherwise it has those of all members. */
   readonly balancer?: Balancer;
-  /** Whether it repeats a call that a member has rejected on another member, and moves its streams. */
+  /** Whether it repeats a call that a member has rejected on another member. */
   readonly followsRedirects?: boolean;
-  /** Whether it does not move a watch, and keeps sending calls to a member that stays open. */
+  /** Whether its watches require a leader, and so leave a member that has none. Other watches stay, with either server. */
+  readonly movesWatches?: boolean;
+  /** Whether its keep-alive stream stays on a member that has no leader although its calls move, with either server. */
+  readonly leavesKeepAlivesBehind?: boolean;
+  /** Whether it keeps sending calls to a member that stays open. */
   readonly ignoresRedirects?: boolean;
   /** Whether it repeats a refused call once, on its next connection, which is usually to another member. */
   readonly repeatsRefusedCalls?: boolean;
   /** Whether a client's next call may fail after its connection has ended gracefully, with either server. */
   readonly losesCallAfterGoaway?: boolean;
+  /** Whether its calls wait for a member that has accepted the connection but does not respond, with either server. */
+  readonly waitsForSilentMember?: boolean;
   /** Whether it resends a write whose outcome is unknown, so that no server can prevent duplicates. */
   readonly resendsWrites?: boolean;
 }
@@ -37,11 +43,14 @@ const libraries: Record<string, () => Promise<Omit<Library, "name">>> = {
     command: [await fetchBinary(node), here("etcd3-workload.ts")],
     cwd: await etcd3Installation(),
     followsRedirects: true,
+    leavesKeepAlivesBehind: true,
+    waitsForSilentMember: true,
     resendsWrites: true,
   }),
   "etclite/client": async () => ({
     command: [process.execPath, here("etclite-workload.ts")],
     followsRedirects: true,
+    movesWatches: true,
   }),
   jetcd: async () => {
     const { binary, args } = await buildJava("test/compat/availability/java", "etclite.Workload");
