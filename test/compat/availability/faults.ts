@@ -30,7 +30,7 @@ export interface Fault {
   readonly closesPorts?: boolean;
   /** A sick state in which the victim accepts connections and lets them wait, which most clients understand. */
   readonly holdsConnections?: boolean;
-  /** The victim has a leader, and redirects its clients only once it is a request timeout behind. */
+  /** The victim stays open, and rejects the calls of most clients only once the fault has lasted for a request timeout. */
   readonly redirectsLate?: boolean;
   /** By default, the victim is a follower. */
   readonly hitsLeader?: boolean;
@@ -108,6 +108,7 @@ export const faults: readonly Fault[] = [
   {
     name: "lost-quorum",
     title: "Two members are frozen for 8 s, after a compaction",
+    redirectsLate: true,
     followsCompaction: true,
     apply: loseQuorum,
   },

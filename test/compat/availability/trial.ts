@@ -51,6 +51,8 @@ const noticeMs = 10_000;
 /** How long the fault lasts after that. It exceeds `timeoutMs`, or the repair would rescue all calls that hang. */
 const noticedMs = 10_000;
 const recoveryMs = 2_000;
+/** clientv3 first renews a client's further leases up to 500 ms after their grant. It gives up one whose first renewal takes 5 s. */
+const firstRenewalMs = 1_000;
 
 /** Resolves to a result for each library, in the order of `options.libraries`. Also writes them to `results.json`. */
 export async function runTrial(fault: Fault, options: TrialOptions): Promise<LibraryResult[]> {
@@ -74,6 +76,7 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
   await Promise.all(processes.map(startEarlyClients));
   for (const clients of processes) assertUndisturbed(clients);
 
+  if (hasWaiters) await sleep(firstRenewalMs);
   const compacted = fault.followsCompaction ? await compactHistory(site.victim) : [];
   const noticed: Period = { fromMs: 0, toMs: 0 };
   await fault.apply(site, async () => {
