@@ -3,8 +3,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../framework/paths.ts";
 
-export const fileTiers = ["check", "fast", "integration"] as const;
-export type FileTier = (typeof fileTiers)[number];
+export type FileTier = "check" | "fast" | "integration";
 
 /** `file` is a `*.test.ts` file, relative to the repository and with forward slashes. */
 export function tierOfFile(file: string): FileTier {

@@ -8,8 +8,7 @@ import { z } from "zod";
 import { repository } from "../framework/paths.ts";
 import { suites } from "../framework/suites.ts";
 
-export const suiteTiers = ["compat", "e2e", "robustness"] as const;
-export type SuiteTier = (typeof suiteTiers)[number];
+type SuiteTier = "compat" | "e2e" | "robustness";
 
 const tierByDirectory: Readonly<Record<string, SuiteTier>> = {
   compat: "compat",

@@ -1,6 +1,6 @@
 /** Reads the verbose output of a Go test, and compares its verdicts with the expected ones. */
 
-export type Verdict = "pass" | "skip" | "fail";
+type Verdict = "pass" | "skip" | "fail";
 
 /** Tests that do not simply pass, for one reason. */
 export type Expectation = {
@@ -22,7 +22,7 @@ export type Expectation = {
     }
 );
 
-export interface TestResult {
+interface TestResult {
   readonly path: string;
   readonly verdict: Verdict;
 }
@@ -39,7 +39,7 @@ export interface Comparison {
   readonly hasUnexpectedPass: boolean;
 }
 
-export const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWith(`${parent}/`);
+const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWith(`${parent}/`);
 
 export function reasonOf(expectation: Expectation): string {
   return "reason" in expectation ? expectation.reason : `differences.md: ${expectation.difference}`;
