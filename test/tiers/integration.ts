@@ -56,7 +56,7 @@ const onSharedLog = await bunTest(testFiles().filter(isApiTest), flags, { ...var
 
 // The simulations only compute, so they get one process per core and every compiler tier.
 console.log("\nSimulations:");
-const simulated = await bunTest(files.filter(isSimulation), ["--parallel"]);
+const simulated = await bunTest(files.filter(isSimulation), ["--parallel", "--no-isolate"]);
 
 console.log(
   "\nThis was the integration tier. The next ones are: npm run test:compat, test:e2e and test:robustness",
