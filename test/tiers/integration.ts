@@ -4,14 +4,14 @@
  * The tests start hundreds of processes and threads, each of which would load its modules from source. This script
  * compiles them first, into a temporary directory so that they are never out of date. Plain `bun test` uses the sources.
  */
-import { basename, join } from "node:path";
-import { buildExecutable } from "../../scripts/executable.ts";
+import { join } from "node:path";
 import { mustExec } from "../framework/exec.ts";
-import { compiledBinary, repository } from "../framework/paths.ts";
+import { repository } from "../framework/paths.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import { bunTest, engineSettings } from "./bun-test.ts";
 import { finishWith, sumOf } from "./counts.ts";
 import { testFiles } from "./files.ts";
+import { buildJitBinary } from "./jit-binary.ts";
 
 /** More than the cores of a small host, because many tests wait for timers or disk I/O. */
 const workers = 6;
@@ -23,13 +23,6 @@ const isApiTest = (file: string) =>
 
 const dir = scratchDir("integration");
 
-/** Builds the server as `npm run compile -- --no-aot` does. Resolves with its path. */
-async function buildServer(): Promise<string> {
-  const binary = join(dir, basename(compiledBinary));
-  await buildExecutable("jit", "src/cmd/main.ts", binary, [`--root=${join(repository, "src")}`]);
-  return binary;
-}
-
 /** Compiles the SQLite backend's worker to bytecode, for framework/use-built-worker.ts. Resolves with its path. */
 async function buildWorker(): Promise<string> {
   const source = join(repository, "src/storage/backend/sqlite/worker.ts");
@@ -39,7 +32,7 @@ async function buildWorker(): Promise<string> {
   return join(dir, "worker.js");
 }
 
-const [server, worker] = await Promise.all([buildServer(), buildWorker()]);
+const [server, worker] = await Promise.all([buildJitBinary(dir), buildWorker()]);
 const flags = [`--parallel=${workers}`, "--no-isolate", "--preload=./test/framework/use-built-worker.ts"];
 const variables = { ...engineSettings, ETCLITE_PROGRAM: server, ETCLITE_SQLITE_WORKER: worker };
 const files = testFiles("integration");

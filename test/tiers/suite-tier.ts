@@ -1,11 +1,11 @@
 /** `npm run test:compat`, `test:e2e` and `test:robustness`: run every variant of the tier's suites. */
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { buildExecutable } from "../../scripts/executable.ts";
 import { mustExec } from "../framework/exec.ts";
 import { compiledBinary, repository } from "../framework/paths.ts";
 import { Report } from "../framework/report.ts";
 import { scratchDir, serverBinary } from "../framework/scratch.ts";
+import { buildJitBinary, jitBinaryIn } from "./jit-binary.ts";
 import { failureOf, runVariants } from "./run-variants.ts";
 import { allVariants, takesBinary } from "./variants.ts";
 
@@ -44,9 +44,9 @@ if (options.server === undefined && variants.some(takesBinary))
   await mustExec(process.execPath, ["compile.ts"], { cwd: repository, echo: true, timeoutMs: 3_600_000 });
 const binary = options.server === undefined ? compiledBinary : serverBinary(options.server);
 
-const jitBinary = join(scratchDir("tier"), basename(compiledBinary));
-if (variants.some(({ subject }) => subject === "JIT binary"))
-  await buildExecutable("jit", "src/cmd/main.ts", jitBinary, [`--root=${join(repository, "src")}`]);
+const dir = scratchDir("tier");
+const jitBinary = jitBinaryIn(dir);
+if (variants.some(({ subject }) => subject === "JIT binary")) await buildJitBinary(dir);
 
 const logDir = join(repository, ".scratch", "tiers");
 console.log(`Running ${variants.length} variants of suites. Their output goes to ${logDir}.`);
