@@ -170,6 +170,7 @@ export class StateMachine {
     this.#watches = new WatchDriver({ hub: this.watchHub, clock, onBacklog, onFatal });
     options.diskSpace.subscribe({
       spareBytes: () => this.#storage.backend.sizes().spareBytes,
+      deletionBytes: () => this.#storage.backend.sizes().deletionBytes,
       reclaim: () => this.#reclaimDiskSpace(),
     });
   }

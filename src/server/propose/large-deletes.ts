@@ -41,20 +41,22 @@ export async function proposeDeletion<Request, Result>(
 /** Resolves with the error for the client, if the request's keys cannot be deleted at once. Rejects if they cannot be counted. */
 async function checkDeletion(
   { kind, request }: ProposedRequest,
-  { storage: { backend, store, admission }, scheduler }: StateMachine,
+  { storage: { backend, store }, scheduler }: StateMachine,
   diskSpace: DiskSpaceMonitor,
 ): Promise<EtcdError | undefined> {
   await diskSpace.measure();
   const bytesToDeleteAll = (backend.sizes().deletionBytes ?? 0) + headroomBytesMin;
-  if (diskSpace.freeBytes.store > bytesToDeleteAll) return undefined;
+  if (diskSpace.freeBytes.store + diskSpace.releasableBytes > bytesToDeleteAll) return undefined;
 
-  // This may release the reserve, so the sizes are read again.
-  await admission.requireSpace(0);
   await backend.sync();
   const { spareBytes = 0, deletionBytes = 0 } = backend.sizes();
   if (store.keyCount === undefined || deletionBytes === 0) return undefined;
 
-  const freeBytes = spareBytes + deletionBytes + headroomBytesMin - keptBytes - store.overlayBytes;
+  // The writer releases as much of the reserve as the deletion needs.
+  const surplusBytes = spareBytes + diskSpace.releasableBytes;
+  if (surplusBytes >= 0) return undefined;
+
+  const freeBytes = surplusBytes + deletionBytes + headroomBytesMin - keptBytes - store.overlayBytes;
   const keysMax = Math.max(0, Math.floor((store.keyCount * freeBytes) / deletionBytes));
 
   let keys = 0;
@@ -63,7 +65,7 @@ async function checkDeletion(
     const { count } = await scheduler.toPromise(store.range(countRequest));
     keys += count;
   }
-  if (keys <= keysMax || spareBytes >= 0) return undefined;
+  if (keys <= keysMax) return undefined;
 
   // After ResourceExhausted, the circuit breaker of npm's etcd3 would also fail the smaller deletions that this error asks for.
   return new EtcdError(

@@ -10,10 +10,14 @@ import { leaseRevoke } from "../requests/lease/lease-revoke.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 import { DiskAdmission } from "./disk-admission.ts";
 
-function setUp(spareBytes: number) {
+function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
   const proposals = new Proposals(1n as MemberId, 0n);
   const store = { overlayBytes: 0 };
-  const diskSpace = { isFull: false, whenFull: async () => void Object.assign(diskSpace, { isFull: true }) };
+  const diskSpace = {
+    isFull: false,
+    reservedForDeletionsBytes,
+    whenFull: async () => void Object.assign(diskSpace, { isFull: true }),
+  };
   const flush = async () => {
     spareBytes -= store.overlayBytes;
     store.overlayBytes = 0;
@@ -60,4 +64,11 @@ it("declares the disk full before a write that does not fit, and fails only the 
   assert.equal(await offer(entries), 0);
   assert.deepEqual(errors, ["noSpace", "noSpace"]);
   assert.equal(admission.admit(entries.slice(2), 0), 1);
+});
+
+it("lets new data take the space for deletions that the reserve holds", async () => {
+  const { admission, errors, putOf, offer } = setUp(-900_000, 1_000_000);
+  assert.equal(admission.admit([putOf(5_000)], 0), 1);
+  assert.equal(await offer([putOf(60_000)]), 0);
+  assert.deepEqual(errors, ["noSpace"]);
 });

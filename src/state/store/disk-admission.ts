@@ -19,7 +19,7 @@ export interface DiskAdmissionOptions {
   readonly backend: Pick<Backend, "sizes" | "sync">;
   readonly store: { readonly overlayBytes: number };
   readonly writer: { flush(): Promise<void> };
-  readonly diskSpace: Pick<DiskSpaceMonitor, "isFull" | "whenFull">;
+  readonly diskSpace: Pick<DiskSpaceMonitor, "isFull" | "reservedForDeletionsBytes" | "whenFull">;
   readonly proposals: Pick<Proposals, "failEntries">;
   /** Returns the error for a proposal that is rejected before it has reached the log. */
   readonly diskFullError: (proposal: Proposal) => EtcdError;
@@ -79,7 +79,8 @@ export class DiskAdmission {
   }
 
   get #spareBytes(): number {
-    return this.#options.backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY;
+    const { backend, diskSpace } = this.#options;
+    return (backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY) + diskSpace.reservedForDeletionsBytes;
   }
 
   /** Replaces the estimate for the overlay with a measurement. */
@@ -87,14 +88,14 @@ export class DiskAdmission {
     this.#isChecking = true;
     try {
       await this.#options.writer.flush();
-      await this.requireSpace(neededBytes);
+      await this.#requireSpace(neededBytes);
     } finally {
       this.#isChecking = false;
     }
   }
 
   /** Measures the spare space, and releases the reserve until that is at least `bytes` or the disk is full. */
-  async requireSpace(bytes: number): Promise<void> {
+  async #requireSpace(bytes: number): Promise<void> {
     const { backend, diskSpace } = this.#options;
     for (;;) {
       await backend.sync();

@@ -87,6 +87,44 @@ describe("DiskSpaceMonitor", () => {
     assert.deepEqual([monitor.usesReserve, disk.reserved], [false, 64 * MiB]);
   });
 
+  it("reports how much of the reserve is left for deletions", async () => {
+    const { clock, monitor } = await startMonitor();
+    const reported = () => [monitor.releasableBytes / MiB, monitor.reservedForDeletionsBytes / MiB];
+    let deletionBytes = 10 * MiB;
+    monitor.subscribe({ deletionBytes: () => deletionBytes });
+    assert.deepEqual(reported(), [0, 0]);
+
+    await clock.advance(5_000);
+    assert.deepEqual(reported(), [63, 10]);
+
+    deletionBytes = 100 * MiB;
+    assert.deepEqual(reported(), [63, 32]);
+
+    for (let step = 1; step <= 16; step++) await monitor.whenFull(full);
+    assert.deepEqual(reported(), [47, 32]);
+
+    await monitor.whenFull(full);
+    assert.deepEqual([monitor.isFull, ...reported()], [true, 0, 0]);
+  });
+
+  it("resumes without free space for the deletions that the floor will cover", async () => {
+    const { clock, disk, monitor } = await startMonitor();
+    const deletionBytes = 30 * MiB;
+    monitor.subscribe({
+      deletionBytes: () => deletionBytes,
+      spareBytes: () => disk.freeBytes - deletionBytes,
+    });
+    await clock.advance(5_000);
+    while (!monitor.isFull) {
+      disk.othersBytes += disk.freeBytes;
+      await monitor.whenFull(full);
+    }
+
+    disk.othersBytes -= 5 * MiB;
+    await clock.advance(2_000);
+    assert.deepEqual([monitor.isFull, disk.reserved], [false, 48 * MiB]);
+  });
+
   it("starts without free space if the reserve is above its floor", async () => {
     const { disk, monitor } = await startMonitor((before) => {
       before.reserved = 64 * MiB;

@@ -41,6 +41,8 @@ export interface DiskSpaceListener {
   onMeasured?(): void;
   /** Returns the part of the free space on the store's disk that new data may take. */
   spareBytes?(): number | undefined;
+  /** Returns the space that deleting every key would take, which `spareBytes` leaves free. */
+  deletionBytes?(): number | undefined;
   /** Called when a disk becomes full. */
   onFull?(): void;
   /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
@@ -58,6 +60,11 @@ const resumeBytes = 4 * 1024 * 1024;
 const floorFraction = 3 / 4;
 /** The part above the floor is released in this many steps. */
 const releaseSteps = 16;
+/**
+ * The part of the reserve that counts towards the space for deleting every key. The rest of the floor covers the
+ * writes that turn out larger than estimated.
+ */
+const deletionsFraction = 1 / 2;
 const fullPollIntervalMs = 2_000;
 /** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
 const reclaimPollIntervalMs = 50;
@@ -73,6 +80,8 @@ const lowBytesMax = 4 * 1024 ** 3;
 interface MonitoredDisk {
   readonly disk: DataDisk;
   space: DiskSpace | undefined;
+  /** The size of the reserve file when it was last read; undefined if it was never created. */
+  reservedBytes: number | undefined;
   warnedMs: number | undefined;
   /** Set to false if creating the reserve failed for a reason other than lack of space. */
   supportsReserve: boolean;
@@ -84,7 +93,6 @@ export class DiskSpaceMonitor {
   readonly #disks: readonly MonitoredDisk[];
   readonly #listeners: DiskSpaceListener[] = [];
   #isFull = false;
-  #usesReserve = false;
   #timer: Timer | undefined;
   /** Callbacks that wake the writers waiting to retry. */
   readonly #waits = new Set<() => void>();
@@ -97,6 +105,7 @@ export class DiskSpaceMonitor {
     this.#disks = disks.map((disk) => ({
       disk,
       space: undefined,
+      reservedBytes: undefined,
       warnedMs: undefined,
       supportsReserve: true,
     }));
@@ -114,7 +123,29 @@ export class DiskSpaceMonitor {
 
   /** Whether a write has needed a part of the reserve, which has not been created again. The disk need not be full yet. */
   get usesReserve(): boolean {
-    return this.#usesReserve;
+    return this.#disks.some(
+      ({ disk, reservedBytes }) => reservedBytes !== undefined && !isReserveComplete(disk, reservedBytes),
+    );
+  }
+
+  /** The part of the reserve on the store's disk that has not been released yet, but would be for a deletion. */
+  get releasableBytes(): number {
+    const monitored = this.#disks[0];
+    if (monitored === undefined) return 0;
+
+    return Math.max(0, (monitored.reservedBytes ?? 0) - restartBytes(monitored.disk));
+  }
+
+  /** The part of the space for deleting every key that the reserve holds, and that new data may therefore take. */
+  get reservedForDeletionsBytes(): number {
+    return Math.min(this.releasableBytes, this.#reservableForDeletionsBytes(this.#disks[0]));
+  }
+
+  #reservableForDeletionsBytes(monitored: MonitoredDisk | undefined): number {
+    if (monitored === undefined || monitored !== this.#disks[0]) return 0;
+
+    const deletionBytes = Math.max(0, ...this.#listeners.map((each) => each.deletionBytes?.() ?? 0));
+    return Math.min(deletionBytes, monitored.disk.reserveBytes * deletionsFraction);
   }
 
   /** Whether a write is waiting for disk space. */
@@ -145,9 +176,10 @@ export class DiskSpaceMonitor {
   async start(): Promise<void> {
     if (this.#disks.length === 0) return;
     await this.measure();
-    for (const { disk, space } of this.#disks) {
+    await this.#readReserves();
+    for (const { disk, space, reservedBytes } of this.#disks) {
       if (space === undefined) continue;
-      const neededBytes = await neededToStart(disk);
+      const neededBytes = neededToStart(disk, reservedBytes);
       if (space.availableBytes >= neededBytes) continue;
 
       const reason = `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
@@ -162,9 +194,9 @@ export class DiskSpaceMonitor {
   }
 
   async #freeSpaceToStart(): Promise<void> {
-    for (const { disk } of this.#disks) {
-      const space = await disk.space().catch(() => undefined);
-      if (space !== undefined && space.availableBytes < startBytes) await this.#shrinkReserve(disk, 0);
+    for (const monitored of this.#disks) {
+      const space = await monitored.disk.space().catch(() => undefined);
+      if (space !== undefined && space.availableBytes < startBytes) await this.#shrinkReserve(monitored, 0);
     }
   }
 
@@ -217,10 +249,12 @@ export class DiskSpaceMonitor {
     for (const wake of [...this.#waits]) wake();
   }
 
-  #shrinkReserve(disk: DataDisk, toBytes: number): Promise<void> {
-    return disk
+  async #shrinkReserve(monitored: MonitoredDisk, toBytes: number): Promise<void> {
+    const { disk } = monitored;
+    await disk
       .shrinkReserve(toBytes)
       .catch((error: Error) => this.#warn("failed to release disk space reserve", disk, error));
+    monitored.reservedBytes = await disk.reservedBytes();
   }
 
   get #dirs(): string[] {
@@ -241,25 +275,24 @@ export class DiskSpaceMonitor {
 
   /** Releases a step of each reserve, of at least `bytesMin`. Resolves to false, and releases nothing, if one would fall below its floor. */
   async #releaseStep(reason: string, bytesMin = 0): Promise<boolean> {
-    const targets: [DataDisk, number][] = [];
-    for (const { disk } of this.#disks) {
+    const targets: [MonitoredDisk, number][] = [];
+    for (const monitored of this.#disks) {
+      const { disk } = monitored;
       const reserved = (await disk.reservedBytes()) ?? 0;
       const toBytes = reserved - Math.max(stepBytes(disk), bytesMin);
       if (toBytes < floorBytes(disk)) return false;
-      targets.push([disk, toBytes]);
+      targets.push([monitored, toBytes]);
     }
     if (targets.length === 0) return false;
 
-    if (!this.#usesReserve) {
+    if (!this.usesReserve) {
       this.#logger.error("disk has no free space; using the reserve", { error: reason, dirs: this.#dirs });
     }
-    this.#usesReserve = true;
 
-    for (const [disk, toBytes] of targets) {
-      await this.#shrinkReserve(disk, toBytes);
+    for (const [monitored, toBytes] of targets) {
+      await this.#shrinkReserve(monitored, toBytes);
       // If the reserve cannot shrink, the caller would retry forever.
-      const reserved = (await disk.reservedBytes()) ?? 0;
-      if (reserved > toBytes) return false;
+      if ((monitored.reservedBytes ?? 0) > toBytes) return false;
     }
     return true;
   }
@@ -270,9 +303,7 @@ export class DiskSpaceMonitor {
       error: reason,
       dirs: this.#dirs,
     });
-    for (const { disk } of this.#disks) {
-      await this.#shrinkReserve(disk, Math.min(startBytes, disk.reserveBytes / 8));
-    }
+    for (const monitored of this.#disks) await this.#shrinkReserve(monitored, restartBytes(monitored.disk));
     for (const listener of this.#listeners) listener.onFull?.();
     this.#schedulePoll(reclaimPollIntervalMs);
   }
@@ -297,7 +328,7 @@ export class DiskSpaceMonitor {
     const wasFull = this.#isFull;
     await this.measure();
     const hasSpace = await this.#createReserves();
-    await this.#updateReserveUse();
+    await this.#readReserves();
     if (!wasFull) return false;
     if (!hasSpace) return this.reclaim();
 
@@ -312,12 +343,8 @@ export class DiskSpaceMonitor {
     return hasFreed.includes(true);
   }
 
-  async #updateReserveUse(): Promise<void> {
-    const isUsed = async ({ disk }: MonitoredDisk) => {
-      const reserved = await disk.reservedBytes();
-      return reserved !== undefined && !isReserveComplete(disk, reserved);
-    };
-    this.#usesReserve = (await Promise.all(this.#disks.map(isUsed))).includes(true);
+  async #readReserves(): Promise<void> {
+    for (const monitored of this.#disks) monitored.reservedBytes = await monitored.disk.reservedBytes();
   }
 
   /** Creates as much of each reserve as fits. Resolves to false if a disk that needs one has no space for its floor. */
@@ -351,8 +378,11 @@ export class DiskSpaceMonitor {
     if (reserved === undefined) return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
     if (reserved >= floorBytes(disk)) return true;
 
+    const spareWithFloorBytes = this.#spareBytes(monitored) + this.#reservableForDeletionsBytes(monitored);
+    const hasSpace = Math.min(availableBytes, spareWithFloorBytes) >= neededToResume(disk);
+
     // A write that still waits needs more than is free, and would make the disk full again at once.
-    const mayResume = freeBytes >= neededToResume(disk) && !this.isWaiting;
+    const mayResume = hasSpace && !this.isWaiting;
     return mayResume && disk.createReserve(floorBytes(disk), this.#signal);
   }
 
@@ -396,6 +426,8 @@ export class DiskSpaceMonitor {
 const floorBytes = ({ reserveBytes }: DataDisk): number => Math.floor(reserveBytes * floorFraction);
 const stepBytes = (disk: DataDisk): number =>
   Math.floor((disk.reserveBytes - floorBytes(disk)) / releaseSteps);
+/** The part of the reserve that a full disk keeps for a restart. */
+const restartBytes = ({ reserveBytes }: DataDisk): number => Math.min(startBytes, reserveBytes / 8);
 
 /** The size of the reserve follows that of a small disk, which some file systems report with slight changes. */
 const isReserveComplete = (disk: DataDisk, reserved = 0): boolean =>
@@ -409,11 +441,10 @@ const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
   availableBytes < Math.min(totalBytes * lowFraction, lowBytesMax);
 
 /** Returns the free space that a member needs in order to accept writes at startup. */
-async function neededToStart(disk: DataDisk): Promise<number> {
-  const reserved = await disk.reservedBytes();
+function neededToStart(disk: DataDisk, reserved: number | undefined): number {
   // A new member on a shared disk accepts writes for as long as possible.
-  if (reserved === undefined) return Math.min(disk.reserveBytes / 8, startBytes);
+  if (reserved === undefined) return restartBytes(disk);
   // A released floor means that the disk was full before, so the remaining space may be all that is left
   // for deletions and compactions.
-  return reserved >= floorBytes(disk) ? Math.min(disk.reserveBytes / 8, startBytes) : neededToResume(disk);
+  return reserved >= floorBytes(disk) ? restartBytes(disk) : neededToResume(disk);
 }

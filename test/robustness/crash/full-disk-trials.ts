@@ -49,6 +49,11 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
     () => onDisks(options, ["crowded"], (mounted) => deleteInPortions(mounted[0]!), 32),
     timeoutMs,
   );
+  await report.check(
+    "a member with many keys accepts writes on a disk that other files have filled, and can delete every key",
+    () => onDisks(options, ["many"], (mounted) => serveFromReserve(mounted[0]!), 256),
+    timeoutMs,
+  );
 }
 
 async function onDisks(
@@ -168,11 +173,17 @@ async function burstAndEmpty({ member }: MemberOnDisk, shape: Shape): Promise<vo
   await untilWritable(member);
 }
 
+/** Fills the disk with another file. The member learns of that when it next writes to its database. */
+async function crowdOut({ member, disk }: MemberOnDisk): Promise<void> {
+  await member.post("maintenance/defragment");
+  await disk.fill(0);
+  await member.post("kv/compaction", { revision: 2, physical: true });
+}
+
 async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
   await startWithReserve(member);
   await burst(member, { ...shapes[0]!, valueBytes: 300 }, 25_000);
-  await member.post("maintenance/defragment");
-  await disk.fill(0);
+  await crowdOut({ member, disk });
   await assert.rejects(async () => {
     for (let i = 0; i < 10; i++) await member.postPut("big", big.slice(0, 100_000));
   }, noSpace);
@@ -185,4 +196,15 @@ async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
   );
   for (let digit = 0; digit < 10; digit++) await deleteAndReclaim(member, `k${digit}`, `k${digit}:`);
   await untilWritable(member);
+}
+
+/** Deleting these keys takes more than the reserve's steps release, but less than half of the reserve. */
+async function serveFromReserve({ member, disk }: MemberOnDisk): Promise<void> {
+  await startWithReserve(member);
+  await burst(member, shapes[0]!, 28_000);
+  await crowdOut({ member, disk });
+
+  for (let i = 0; i < 100; i++) await member.postPut("small", big.slice(0, 1_500));
+
+  await deleteAndReclaim(member, "k", "l");
 }
