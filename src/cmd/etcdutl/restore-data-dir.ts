@@ -56,7 +56,8 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   const local = await createMemberDir(options, logger, async (dir, createCluster) => {
     const cluster = createCluster();
     imported = await importSnapshot(options, dir, logger, {
-      // The log starts after one entry per member, as if they had just been added.
+      // As with etcdutl, the log starts after one entry per member, as if they had just been added. With a
+      // higher term, this member would win an election against peers that were not restored.
       index: cluster.members.length as RaftIndex,
       term: firstTerm,
       rows: clusterRows(cluster),

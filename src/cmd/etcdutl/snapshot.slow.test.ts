@@ -8,6 +8,7 @@ import { startTestServer } from "../../../test/framework/test-server.ts";
 import { encodeLeaseRow, leaseRowKey } from "../../codec/lease-row.ts";
 import type { LeaseId, RaftIndex } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
+import { resolveDataPaths } from "../../server/datadir/layout.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { MvccStore } from "../../state/mvcc/store.ts";
 import { snapshotOf } from "../../state/snapshot/testing/snapshot-file.ts";
@@ -15,6 +16,7 @@ import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
 import { openWal } from "../../storage/wal/open.ts";
+import { verifyWal } from "../../storage/wal/verify.ts";
 import { runUtl } from "./main.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-utl-"));
@@ -265,6 +267,25 @@ describe("etcdutl snapshot restore", () => {
       assert.notEqual(status, 0);
       assert.match(err, /a copy of it is not a backup.*etcdctl snapshot save/);
     }
+  });
+
+  it("raises the current term with --bump-revision, and writes etcdutl's log position", async () => {
+    const dir = newDir();
+    const bump = ["--bump-revision=1000", "--mark-compacted"];
+    const { status, err } = await utl(
+      "snapshot",
+      "restore",
+      await validSnapshot(),
+      "--data-dir",
+      dir,
+      ...bump,
+    );
+    assert.equal(status, 0, err);
+
+    const { log } = await resolveDataPaths(dir, undefined);
+    const { lastIndex, lastTerm, hardState } = (await verifyWal(log)).state;
+    assert.deepEqual([lastIndex, lastTerm, hardState?.term], [1, 1, 1006]);
+    assert.match((await utl("check", "--data-dir", dir)).out, /no problems found/);
   });
 
   it("applies --bump-revision", async () => {

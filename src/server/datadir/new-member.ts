@@ -41,6 +41,8 @@ export interface FilledStore {
   /** The backend's applied index, where the WAL starts. */
   readonly index: RaftIndex;
   readonly term: Term;
+  /** The term of the hard state. Unlike `term`, it gives no advantage in an election. Default: `term`. */
+  readonly currentTerm?: Term;
 }
 
 /**
@@ -120,13 +122,13 @@ function announceMembers({ members, local }: NewCluster, logger: Logger): void {
   }
 }
 
-function createWalFor(dir: string, { cluster, index, term }: FilledStore): Promise<void> {
+function createWalFor(dir: string, { cluster, index, term, currentTerm = term }: FilledStore): Promise<void> {
   const { members, local, confState } = cluster;
   const ids = members.map(({ id }) => id);
   return createWal(dir, {
     metadata: encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, ids) }),
     snapshot: { index, term, confState },
     entries: [],
-    hardState: { term, vote: noMember, commit: index },
+    hardState: { term: currentTerm, vote: noMember, commit: index },
   });
 }

@@ -31,8 +31,8 @@ export interface ImportOptions extends LeaseTimesOption {
   /** Additional rows. They replace rows of the file with the same key. */
   readonly rows?: readonly MetaChange[];
   /**
-   * Amount to add to the latest revision; all earlier revisions are then marked compacted, and the term rises too. Default: 0, which
-   * does none of this.
+   * Amount to add to the latest revision; all earlier revisions are then marked compacted. Unless `term` is
+   * given, the applied term rises too. Default: 0, which does none of this.
    */
   readonly bumpRevision?: number;
   /** Returns the row to store in the place of one of the file's, in any bucket but that of the keys. */
@@ -44,6 +44,8 @@ export interface ImportOptions extends LeaseTimesOption {
 export interface Imported {
   readonly index: RaftIndex;
   readonly term: Term;
+  /** The term in which the cluster continues: `term`, or after a bump one above what clients have seen. */
+  readonly currentTerm: Term;
   readonly revision: Revision;
   readonly compactRevision: Revision;
   /** Number of key versions imported. */
@@ -105,9 +107,15 @@ function lastPosition(position: FilePosition, latestRevision: Revision, options:
     bumpRevision > 0 ? latestRevision : 0,
   );
   const revision = Math.max(latestRevision, compactRevision, 1);
-  const term =
-    bumpRevision > 0 ? termAfterJump(position.term, bumpRevision, revision) : (options.term ?? position.term);
-  return { index, term, revision: revision as Revision, compactRevision: compactRevision as Revision };
+  const raisedTerm = bumpRevision > 0 ? termAfterJump(position.term, bumpRevision, revision) : undefined;
+  const term = options.term ?? raisedTerm ?? position.term;
+  return {
+    index,
+    term,
+    currentTerm: raisedTerm ?? term,
+    revision: revision as Revision,
+    compactRevision: compactRevision as Revision,
+  };
 }
 
 async function importRows(

@@ -1,7 +1,7 @@
 /** Builds the disks of a restored member from a snapshot file, with the steps of `utl snapshot restore` and `utl restore`. */
 import { finalizeBackend } from "../../../src/backup/restore/restore-backup.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
-import type { RaftIndex } from "../../../src/lib/ids.ts";
+import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { firstTerm, initialMembers } from "../../../src/replication/initial-members.ts";
 import { clusterRows } from "../../../src/server/datadir/new-member.ts";
@@ -43,24 +43,30 @@ export async function restoreInto(member: SimMember, restore: Restore): Promise<
   const image = emptyImage();
   const store = await openDurableStore(image, async () => {});
 
+  let currentTerm: Term;
   if (source === "backup") {
     await importDatabase(file, store);
     await finalizeBackend(store, rows, bumpRevision);
+    currentTerm = store.position.appliedTerm;
   } else {
     const position = { index: members.length as RaftIndex, term: firstTerm };
-    await importDatabase(file, store, {
+    const imported = await importDatabase(file, store, {
       ...position,
       rows,
       skipBuckets: memberBuckets,
       bumpRevision,
       mapRow: asRestored,
     });
+    currentTerm = imported.currentTerm;
   }
-  if (restore.keepsTerm)
+  if (restore.keepsTerm) {
     await store.write({ ...store.position, appliedTerm: firstTerm, versions: [], meta: [] });
+    currentTerm = firstTerm;
+  }
   await store.sync();
 
   const { appliedIndex: index, appliedTerm: term } = store.position;
-  member.replaceDisk(await diskWithWal(cluster, { index, term }), { stores: [image], unfinished: undefined });
+  const disk = await diskWithWal(cluster, { index, term, currentTerm });
+  member.replaceDisk(disk, { stores: [image], unfinished: undefined });
   member.hasForceMarker = true;
 }

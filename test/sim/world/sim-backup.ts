@@ -1,7 +1,7 @@
 /** A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests the real files. */
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
-import { emptyConfState, type LogPosition } from "../../../src/codec/raftpb/entry.ts";
+import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { type ClusterId, noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -11,7 +11,7 @@ import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
 import type { VoterData } from "../../../src/replication/raft/bootstrap.ts";
-import { clusterRows, type NewCluster } from "../../../src/server/datadir/new-member.ts";
+import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
@@ -117,7 +117,7 @@ async function restoredDisks(member: SimMember, version: Version, from: BackendP
 /** Returns a disk with the WAL of a member that was restored to `position`. */
 export async function diskWithWal(
   { members, local, confState }: NewCluster,
-  { index, term }: LogPosition,
+  { index, term, currentTerm = term }: Omit<FilledStore, "cluster">,
   clock: Clock = systemClock,
 ): Promise<FaultDisk> {
   const disk = new FaultDisk();
@@ -137,7 +137,7 @@ export async function diskWithWal(
   const batch = {
     snapshot: { index, term, confState },
     entries: [],
-    hardState: { term, vote: noMember, commit: index },
+    hardState: { term: currentTerm, vote: noMember, commit: index },
   };
   await new Promise((resolve) => wal.save({ ...batch, mustSync: true }, resolve));
   await wal.close();
