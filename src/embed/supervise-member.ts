@@ -193,7 +193,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   forceRefusal(): Error {
     return new Error(
-      `--force-new-cluster was ignored, because it may be left over from an earlier recovery, and no peer has responded for ${forcedAgainWaitMs / 1000} s. ` +
+      `--force-new-cluster was ignored, because it may be left over from an earlier recovery, and no other voter has responded for ${forcedAgainWaitMs / 1000} s. ` +
         `If the peers are lost, force again: delete ${join(this.#memberDir, names.forced)} and restart. To wait for them, remove the flag`,
     );
   }

@@ -26,6 +26,11 @@ describe("a member that has ignored --force-new-cluster", () => {
     assert.deepEqual(stepAt(15_000, "again"), { action: "reject force" });
   });
 
+  it("fails beside a learner, but does not force restored data beside one", () => {
+    assert.deepEqual(stepAt(15_000, "again", { peerSeenMs: 15_000 }), { action: "reject force" });
+    assert.deepEqual(stepAt(15_000, "after a restore", { peerSeenMs: 15_000 }), polls);
+  });
+
   it("first lets its witness take over", () => {
     const data = {
       ...clusterVoter,
@@ -46,7 +51,7 @@ describe("a member that has ignored --force-new-cluster", () => {
 
   it("does neither while a peer responds, nor once it has served", () => {
     for (const ignoredForce of ["after a restore", "again"] as const) {
-      assert.deepEqual(stepAt(60_000, ignoredForce, { peerSeenMs: 59_000 }), polls);
+      assert.deepEqual(stepAt(60_000, ignoredForce, { peerSeenMs: 59_000, voterSeenMs: 59_000 }), polls);
       assert.deepEqual(stepAt(60_000, ignoredForce, { isReady: true }), { action: "watch" });
     }
   });

@@ -15,13 +15,15 @@ export const mayNeedForce = ({ data, isReady }: Serving): boolean =>
 export function decideIgnoredForce(member: Serving, nowMs: number): Step | undefined {
   if (!mayNeedForce(member) || member.hasLeader) return undefined;
 
-  const silentMs = nowMs - member.peerSeenMs;
   if (member.data!.ignoredForce === "after a restore") {
-    return silentMs >= restoredWaitMs ? { action: "force" } : undefined;
+    return nowMs - member.peerSeenMs >= restoredWaitMs ? { action: "force" } : undefined;
   }
 
   // An exit before the witness may vote would repeat at every start, and so prevent the takeover.
   const waitMs = forcedAgainWaitMs + (member.data!.witnessDelayMs ?? 0);
+
+  // A learner cannot restore the quorum, so it is no reason to wait.
+  const silentMs = nowMs - member.voterSeenMs;
 
   // The peers may have writes that this member lacks, so only an operator can remove them again.
   return silentMs >= waitMs ? { action: "reject force" } : undefined;

@@ -73,6 +73,8 @@ export interface Serving {
   readonly hasLeader: boolean;
   /** When it last had a leader or a connection to a peer; `sinceMs` if it has had neither. */
   readonly peerSeenMs: number;
+  /** Like `peerSeenMs`, but a connection to a learner does not count. */
+  readonly voterSeenMs: number;
   /** The member neither campaigns with a shorter log, nor votes for one. 0 imposes no limit. */
   readonly requiredIndex: number;
   /** Set if a single member serves around corruption that has proved to be lasting. */

@@ -63,7 +63,7 @@ export interface RecoveryHost<Member extends RecoveringMember> {
 
   /** Lets `--force-new-cluster` act at the next start. */
   allowForce(): Promise<void>;
-  /** The error of a member that has ignored that flag, and reaches no peer. */
+  /** The error of a member that has ignored that flag, and reaches no other voter. */
   forceRefusal(): Error;
 
   /** Resolves with undefined if the database was replaced. */

@@ -5,11 +5,11 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { CorruptionError } from "../codec/errors/etcd-error.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import type { BackupCheck } from "../replication/raft/bootstrap.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
 import { inSync } from "../server/datadir/history-state.ts";
 import type { RecoveringMember, RecoveryHost } from "./host.ts";
 import { runRecovery } from "./loop.ts";
-import { ahead, current, policy, soleVoter } from "./testing/examples.ts";
+import { ahead, clusterVoter, current, policy, soleVoter } from "./testing/examples.ts";
 
 type Host = RecoveryHost<RecoveringMember>;
 
@@ -71,7 +71,7 @@ function run(
     stopping.abort();
     return ended;
   };
-  return { checks, advance, stop };
+  return { checks, advance, stop, ended };
 }
 
 describe("the recovery loop", () => {
@@ -123,5 +123,45 @@ describe("the recovery loop", () => {
     await loop.advance(0);
     assert.deepEqual([loop.checks[0]?.mustBump, loop.checks[0]?.issuedRevision], [true, 200]);
     await loop.stop();
+  });
+});
+
+describe("a member that has ignored --force-new-cluster, and has no leader", () => {
+  /** Returns the decisions of its first minute with a connection to one peer. */
+  async function decisionsBeside(isLearner: boolean, ignoredForce: VoterData["ignoredForce"]) {
+    const decisions: string[] = [];
+    const member = {
+      server: { corruption: {}, store: {}, hasLeader: false, log: { connectedPeers: [{ isLearner }] } },
+      hadWal: true,
+      started: never(),
+      failed: never(),
+      removed: never(),
+      stop: async () => {},
+    } as unknown as RecoveringMember;
+    const refusal = new Error("the flag was ignored");
+
+    const loop = run({
+      async start(hooks) {
+        await hooks.beforeRaft({ ...clusterVoter, ignoredForce });
+        return member;
+      },
+      readHistory: async () => ({ history: inSync, backup: "none" }),
+      allowForce: async () => void decisions.push("force"),
+      forceRefusal: () => refusal,
+    });
+    const ended = loop.ended.catch((error) => decisions.push(error === refusal ? "exit" : String(error)));
+
+    for (let second = 0; second < 60; second += 4) await loop.advance(4_000);
+    await loop.stop().catch(() => ended);
+    return decisions;
+  }
+
+  it("exits beside a learner, and waits beside a voter", async () => {
+    assert.deepEqual(await decisionsBeside(true, "again"), ["exit"]);
+    assert.deepEqual(await decisionsBeside(false, "again"), []);
+  });
+
+  it("does not force restored data beside a learner", async () => {
+    assert.deepEqual(await decisionsBeside(true, "after a restore"), []);
   });
 });

@@ -27,6 +27,7 @@ export class MemberRun<Member extends RecoveringMember> {
   #requiredIndex = 0;
   #sinceMs = 0;
   #peerSeenMs = 0;
+  #voterSeenMs = 0;
   #isReady = false;
   #end: Failed | Removed | undefined;
   #isClosed = false;
@@ -68,6 +69,7 @@ export class MemberRun<Member extends RecoveringMember> {
     this.member = member;
     this.#sinceMs = this.#host.clock.monotonicMs();
     this.#peerSeenMs = this.#sinceMs;
+    this.#voterSeenMs = this.#sinceMs;
     // With `auto`, a member may have replaced the data that it had loaded.
     if (!member.hadWal) this.#data = undefined;
     this.#host.onServing(member, false);
@@ -128,7 +130,10 @@ export class MemberRun<Member extends RecoveringMember> {
 
   #serving({ server }: Member): Serving {
     const { lasting, isSingleMember } = server.corruption;
-    if (server.hasLeader || server.log.isPeerConnected) this.#peerSeenMs = this.#host.clock.monotonicMs();
+    const { connectedPeers = [] } = server.log;
+    const nowMs = this.#host.clock.monotonicMs();
+    if (server.hasLeader || connectedPeers.length > 0) this.#peerSeenMs = nowMs;
+    if (server.hasLeader || connectedPeers.some(({ isLearner }) => !isLearner)) this.#voterSeenMs = nowMs;
 
     return {
       state: "serving",
@@ -138,6 +143,7 @@ export class MemberRun<Member extends RecoveringMember> {
       isReady: this.#isReady,
       hasLeader: server.hasLeader,
       peerSeenMs: this.#peerSeenMs,
+      voterSeenMs: this.#voterSeenMs,
       requiredIndex: this.#requiredIndex,
       corruption: isSingleMember ? lasting : undefined,
       upload: this.#beforeUpload?.question,

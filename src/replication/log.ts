@@ -38,8 +38,8 @@ export interface ReplicatedLog {
   readonly etcdPresence: "none" | "possible" | "seen";
   /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
-  /** Whether this member has a connection to another. Undefined if it needs none. */
-  readonly isPeerConnected?: boolean;
+  /** The other members to which this one has a connection. Undefined if it needs none. */
+  readonly connectedPeers?: readonly Pick<Member, "isLearner">[];
   /** Whether another member may be serving clients while this one cannot. */
   readonly isDispensable: boolean;
   /** An upper bound of the time since the entries that are being applied were committed. Infinite while it is unknown. */

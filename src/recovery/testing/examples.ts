@@ -60,6 +60,7 @@ export const serving = (changes: Partial<Serving> = {}): Serving => ({
   isReady: true,
   hasLeader: true,
   peerSeenMs: 0,
+  voterSeenMs: 0,
   requiredIndex: 0,
   corruption: undefined,
   upload: undefined,

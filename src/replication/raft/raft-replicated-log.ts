@@ -244,11 +244,11 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.snapshotSpace.problem ?? this.#recovery.problem ?? this.witness.problem;
   }
 
-  get isPeerConnected(): boolean {
+  get connectedPeers(): readonly Member[] {
     const { localId } = this.#cluster;
     return this.#cluster
       .members()
-      .some(({ id }) => id !== localId && this.#options.peers.activeSinceMs(id) !== undefined);
+      .filter(({ id }) => id !== localId && this.#options.peers.activeSinceMs(id) !== undefined);
   }
 
   get isDispensable(): boolean {
