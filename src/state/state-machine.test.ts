@@ -10,11 +10,14 @@ import { finish } from "../lib/steps.ts";
 import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { openState } from "./load-state.ts";
+import type { Member } from "./membership/member.ts";
 import { createServerMetrics } from "./metrics/server-metrics.ts";
 import { compaction } from "./requests/kv/compaction.ts";
+import { put } from "./requests/kv/put.ts";
 import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
+import type { StoreWriterLimits } from "./store/store-writer.ts";
 
 const settings = {
   storeLimits: { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 },
@@ -25,13 +28,13 @@ const settings = {
 };
 const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearners: 1, minLeaseTtlSeconds: 1 };
 
-function setUp() {
+function setUp(storeLimits: StoreWriterLimits = settings.storeLimits) {
   const clock = new FakeClock();
   const stores = new MemoryBackendPair(() => new MemoryBackend());
   const options = {
     state: finish(openState(stores.current, { ...member, settings, logger })),
     stores,
-    settings,
+    settings: { ...settings, storeLimits },
     clock,
     logger,
     diskSpace: new DiskSpaceMonitor(clock, logger, []),
@@ -90,4 +93,38 @@ it("a member that has joined defragments only a database that is mostly free", a
   };
   assert.equal(await sizeAfter(8e6, 5e6), 8e6);
   assert.equal(await sizeAfter(8e6, 1e6), 1e6);
+});
+
+describe("an occasional put", () => {
+  async function secondsUntilFlush(learnerFlags: readonly boolean[]): Promise<number> {
+    const limits = { ...settings.storeLimits, memtableDelayMs: 5000, memtableDelayMsMax: 60_000 };
+    const { machine, clock, stores } = setUp(limits);
+    machine.cluster.members = () => learnerFlags.map((isLearner) => ({ isLearner }) as Member);
+
+    const body = toBinary("PutRequest", { key: Uint8Array.of(1) });
+    const data = encodeRaftRequest({ id: 1n, username: "", authRevision: 0 }, put.field, body);
+    machine.apply([{ type: EntryType.normal, term: 1 as Term, index: 1 as RaftIndex, data }]);
+
+    let isWritten = false;
+    stores.current.write = () => {
+      isWritten = true;
+      return new Promise(() => {});
+    };
+
+    let seconds = 0;
+    while (!isWritten && seconds < 100) {
+      await clock.advance(5000);
+      seconds += 5;
+    }
+    return seconds;
+  }
+
+  it("reaches the backend of a sole voter within 5 s, also beside a learner", async () => {
+    assert.equal(await secondsUntilFlush([false]), 5);
+    assert.equal(await secondsUntilFlush([false, true]), 5);
+  });
+
+  it("waits for a minute if another voter has a copy", async () => {
+    assert.equal(await secondsUntilFlush([false, false]), 60);
+  });
 });

@@ -218,6 +218,7 @@ export class StateMachine {
       diskFullError: (proposal) => observer.diskFullError?.(proposal) ?? errors.noSpace(),
       quotaLeftBytes: () => observer.quotaLeftBytes?.() ?? Number.POSITIVE_INFINITY,
       isBehind: () => this.#source?.isBehind?.() ?? false,
+      isSoleVoter: () => this.cluster.voters().length === 1,
       onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
       onWritten: (index) => this.#source?.entriesWritten?.(index),
       onCorruptWrite: observer.corruptWrite?.bind(observer) ?? ((error) => observer.failed(error)),

@@ -54,6 +54,8 @@ export interface StorageOptions {
   readonly quotaLeftBytes: () => number;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
+  /** Whether no other voter has a copy of the applied entries. */
+  readonly isSoleVoter: () => boolean;
   /** Called with true when the overlay exceeds its limit, and with false when it has capacity again. */
   readonly onBackpressure: (isOn: boolean) => void;
   /** Called when all entries up to `index` are in the backend. */
@@ -103,6 +105,7 @@ export class Storage {
       clock,
       limits: settings.storeLimits,
       entriesMax: settings.snapshotCount,
+      isSoleVoter: options.isSoleVoter,
       whenFull,
       beforeWrite: (bytes) => diskSpace.waitForWalHeadroom(bytes),
       onFatal: (error, retry) =>

@@ -41,6 +41,7 @@ function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Pr
     clock,
     limits,
     entriesMax,
+    isSoleVoter: () => false,
     ...(beforeWrite && { beforeWrite }),
     onFatal: (error) => fatal.push(error.message),
     onFull: () => {},

@@ -43,6 +43,8 @@ export interface StoreWriterOptions {
    * the last write.
    */
   readonly entriesMax: number;
+  /** Whether no other voter has the entries. The WAL is then their only copy until they are written. */
+  readonly isSoleVoter: () => boolean;
   /** Called after entries are applied and before a memtable is sealed. */
   readonly recordTimes: () => void;
   /**
@@ -166,7 +168,9 @@ export class StoreWriter {
 
   /** Whether more changes are likely to share the cost of the write. The rest of a burst would only occupy memory. */
   #mayWaitLonger(previousBytes: number): boolean {
-    const { store } = this.#options;
+    const { store, isSoleVoter } = this.#options;
+    if (isSoleVoter()) return false;
+
     const { overlayBytes } = store;
     const isGrowing = overlayBytes - previousBytes >= growthFractionMin * overlayBytes;
     if (overlayBytes >= smallMemtableBytes && !isGrowing) return false;
