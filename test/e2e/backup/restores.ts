@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { encode } from "../../../src/codec/messages.ts";
 import { decodeRangeRequest } from "../../../src/codec/range.ts";
@@ -36,6 +36,9 @@ export interface ListedBackups {
 }
 
 export async function listBackups(binary: string, target: string): Promise<ListedBackups> {
+  // A server creates the directory with its first file, and the command fails until then.
+  if (!target.startsWith("s3://") && !existsSync(target)) return { chains: [], timelines: [] };
+
   const { stdout } = await mustExec(binary, ["utl", "backups", "--from", target, "-w", "json"]);
   return JSON.parse(stdout);
 }

@@ -2,12 +2,13 @@
 import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
 import { bytesOf } from "../../../backup/histories.ts";
 import type { RecoveryPoint } from "../../../backup/names.ts";
-import { openTarget } from "../../../backup/open-target.ts";
+import { openTarget, targetKindOf } from "../../../backup/open-target.ts";
 import { timeText } from "../../../backup/plan-restore.ts";
 import { replacedHistories } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 import { describeWriter, linkToJson } from "../../../backup/timeline-file.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
+import { exists } from "../../../lib/runtime/exists.ts";
 import { textTable } from "../../../lib/text-table.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
@@ -36,16 +37,17 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
     );
   }
   try {
-    const target = await openTarget(
-      flags.string("from"),
-      flags.string("key-file"),
-      flags.bool("allow-plaintext"),
-    );
+    const from = flags.string("from");
+    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"));
     // A script expects nothing but the list on stdout.
     const report = flags.string("write-out") === "json" ? output.err : output.out;
     if (flags.bool("remove-replaced")) await removeReplaced(target, (line) => report(`${line}\n`));
 
     const catalog = await readCatalog(target, { mayBlock: true });
+    // A server treats a missing directory as empty. Here it is a wrong path, or a share that is not mounted.
+    const isMissing = targetKindOf(from) === "directory" && !(await exists(from));
+    if (isMissing) throw new Error(`${target.location} does not exist: check --from, or mount its disk`);
+
     output.out(print(catalog, target));
     for (const { infoError } of catalog.timelines.values())
       if (infoError) output.err(`Corrupt: ${infoError}\n`);

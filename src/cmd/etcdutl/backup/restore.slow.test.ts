@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import {
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -213,6 +214,17 @@ describe("etclite utl restore", () => {
     } finally {
       renameSync(join(root, "lost"), metadata);
     }
+  });
+
+  it("fails to list a missing directory, but not an empty one", async () => {
+    const dir = join(root, "unmounted");
+    const missing = await utl("backups", "--from", dir, "-w", "json");
+    assert.deepEqual([missing.status, missing.out], [1, ""]);
+    assert.match(missing.err, /unmounted does not exist/);
+
+    mkdirSync(dir);
+    const empty = await utl("backups", "--from", dir);
+    assert.deepEqual([empty.status, empty.out], [0, `${dir} has no recovery points.\n`]);
   });
 
   it("fails if a timeline cannot be listed, unless another one is named", async () => {
