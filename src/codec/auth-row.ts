@@ -1,7 +1,7 @@
 /** authpb.User and authpb.Role: the rows of etcd's buckets "authUsers" and "authRoles". */
 
 import { noBytes } from "../lib/bytes.ts";
-import { encodeUtf8 } from "../lib/utf8.ts";
+import { encodeUtf8, tryDecodeUtf8 } from "../lib/utf8.ts";
 import { Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
@@ -43,9 +43,28 @@ export interface UserRow {
   readonly options: { readonly noPassword: boolean } | undefined;
 }
 
+/** Added to a byte above 0x7f, this gives a lone surrogate, which no UTF-8 decodes to. */
+const escapeOffset = 0xdc00;
+const escapedName = /^[\p{ASCII}\udc80-\udcff]*$/u;
+
+/**
+ * Old versions of etcd accept a user or role whose name is not UTF-8. Its bytes are escaped, so that the row
+ * can be written again unchanged, and no name in a request matches it.
+ */
+function decodeName(bytes: Uint8Array): string {
+  const characterOf = (byte: number) => String.fromCharCode(byte < 0x80 ? byte : byte + escapeOffset);
+  return tryDecodeUtf8(bytes) ?? Array.from(bytes, characterOf).join("");
+}
+
+/** Returns the bytes of a user's or role's name, also of one that was not UTF-8 in its row. */
+export function encodeName(name: string): Uint8Array {
+  if (!escapedName.test(name)) return encodeUtf8(name);
+  return Uint8Array.from(name, (character) => character.charCodeAt(0) % escapeOffset);
+}
+
 export function encodeUserRow({ name, password, roles, options }: UserRow): Uint8Array {
-  const nameBytes = encodeUtf8(name);
-  const roleBytes = roles.map(encodeUtf8);
+  const nameBytes = encodeName(name);
+  const roleBytes = roles.map(encodeName);
   const noPassword = options?.noPassword ?? false;
   let size = bytesFieldSize(nameBytes) + bytesFieldSize(password);
   for (const role of roleBytes) size += lengthFieldSize(role.length);
@@ -69,9 +88,9 @@ export function decodeUserRow(bytes: Uint8Array): UserRow {
   let options: UserRow["options"];
   while (reader.more()) {
     const tag = reader.tag();
-    if (tag === 0x0a) name = reader.string();
+    if (tag === 0x0a) name = decodeName(reader.bytesField());
     else if (tag === 0x12) password = reader.bytesField();
-    else if (tag === 0x1a) roles.push(reader.string());
+    else if (tag === 0x1a) roles.push(decodeName(reader.bytesField()));
     else if (tag === 0x22) options = readOptions(reader);
     else reader.skip(tag);
   }
@@ -91,7 +110,7 @@ function readOptions(reader: Reader): { noPassword: boolean } {
 }
 
 export function encodeRoleRow({ name, permissions }: RoleRow): Uint8Array {
-  const nameBytes = encodeUtf8(name);
+  const nameBytes = encodeName(name);
   let size = bytesFieldSize(nameBytes);
   for (const permission of permissions) size += lengthFieldSize(permissionSize(permission));
   const buffer = new Uint8Array(size);
@@ -114,7 +133,7 @@ export function decodeRoleRow(bytes: Uint8Array): RoleRow {
   const permissions: KeyPermission[] = [];
   while (reader.more()) {
     const tag = reader.tag();
-    if (tag === 0x0a) name = reader.string();
+    if (tag === 0x0a) name = decodeName(reader.bytesField());
     else if (tag === 0x12) permissions.push(readPermission(reader));
     else reader.skip(tag);
   }

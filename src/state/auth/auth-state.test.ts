@@ -116,6 +116,26 @@ describe("users and roles", () => {
     assert.deepEqual(state.userNames(), ["a", "b", "\uffff", "\u{10000}"]);
   });
 
+  it("keep a name that is not UTF-8, which no name in a request matches", () => {
+    const rowOf = (text: string) => new Uint8Array(Buffer.from(text, "latin1"));
+    const users = new Map([
+      ["j\xf6rg", rowOf("\x0a\x04j\xf6rg\x1a\x03old\x1a\x01\xff")],
+      ["j\xfcrg", rowOf("\x0a\x04j\xfcrg")],
+    ]);
+    const roles = new Map([
+      ["old", rowOf("\x0a\x03old")],
+      ["\xff", rowOf("\x0a\x01\xff")],
+    ]);
+    const state = new AuthState();
+    state.load(new Map(), users, roles);
+    assert.equal(state.userNames().length, 2);
+    for (const name of ["jörg", "j\ufffdrg"]) assert.equal(state.user(name), undefined);
+
+    const changed = deleteRole(state, "old").filter(({ bucket }) => bucket === authBuckets.users);
+    const value = rowOf("\x0a\x04j\xf6rg\x1a\x01\xff");
+    assert.deepEqual(changed, [{ bucket: authBuckets.users, key: "j\xf6rg", value }]);
+  });
+
   it("reject invalid changes with etcd's errors", () => {
     const { state } = withRoot();
     const perm = (key: string, rangeEnd = "") => ({ type: 0, key: bytes(key), rangeEnd: bytes(rangeEnd) });

@@ -7,6 +7,7 @@
 import {
   decodeRoleRow,
   decodeUserRow,
+  encodeName,
   encodeRoleRow,
   encodeUserRow,
   type RoleRow,
@@ -14,7 +15,6 @@ import {
 } from "../../codec/auth-row.ts";
 import { assert } from "../../lib/assert.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
 import { TrustState } from "./trust-state.ts";
 
@@ -143,7 +143,7 @@ function readRevision(row: Uint8Array): number {
 }
 
 function rowKey(name: string): BinaryKey {
-  return toBinaryKey(encodeUtf8(name));
+  return toBinaryKey(encodeName(name));
 }
 
 /**
