@@ -8,12 +8,15 @@ import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.
 import { type LeaseId, newWitnessId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { bootstrapEntries, initialMembers } from "../../replication/initial-members.ts";
 import { checkpointRequest } from "../../state/requests/lease/lease-checkpoint.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
 import { readEtcdLog } from "../../storage/etcd-wal/read-log.ts";
 import { createWal } from "./create-wal.ts";
+import { snapDirIn, walDirIn } from "./etcd-guard-file.ts";
 import { exportToEtcd } from "./export-etcd.ts";
+import { memberDirOf, names, resolveDataPaths } from "./layout.ts";
 import { etcdMetadata } from "./testing/etcd-dir.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
@@ -53,6 +56,20 @@ describe("an export to etcd", () => {
 
     const { entries } = await readEtcdLog(nodeDisk, join(dir, "crashed", "member", "wal"), 5 as RaftIndex);
     assert.deepEqual([...entries[0]!.data], [...checkpointOf(0)]);
+  });
+
+  it("has the entire log, and no snapshot, if the member was killed before its first flush", async () => {
+    const [dataDir, to] = [join(dir, "young-etclite"), join(dir, "young")];
+    const { stores, log } = await resolveDataPaths(dataDir, undefined);
+    await (await openBackend({ kind: "sqlite", dir: join(stores, names.database) })).close();
+    const entries = bootstrapEntries(initialMembers(new Map([["a", ["http://a:2380"]]]), "token"));
+    const hardState = { term: 2 as Term, vote: noMember, commit: 1 as RaftIndex };
+    await createWal(log, { metadata: etcdMetadata, snapshot: undefined, entries, hardState });
+    await exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
+
+    const exported = await readEtcdLog(nodeDisk, walDirIn(memberDirOf(to)), 0 as RaftIndex);
+    assert.deepEqual([exported.entries.map(({ index }) => index), exported.hardState], [[1], hardState]);
+    assert.deepEqual(readdirSync(snapDirIn(memberDirOf(to))), ["db"]);
   });
 
   it("is rejected while the cluster has a witness", async () => {

@@ -5,7 +5,7 @@
 
 import { chmod, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { ConfState } from "../../codec/raftpb/entry.ts";
+import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { isWitnessId, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../../lib/runtime/dir-owner.ts";
@@ -122,7 +122,8 @@ async function convert(
           "its peers, or once with --force-new-cluster, and repeat the export",
       );
     }
-    if ([...membersAfter(votersOf(backend), contents.entries).voters].some(isWitnessId)) {
+    const confState = votersOf(backend);
+    if ([...membersAfter(confState, contents.entries).voters].some(isWitnessId)) {
       throw new Error(
         "the cluster has a witness, which etcd does not support: run `etclite ctl witness remove` while both members are running, or " +
           "start this one once with --force-new-cluster, and repeat the export",
@@ -132,8 +133,9 @@ async function convert(
     await nodeDisk.makeDir(snap);
     const data = await writeFileOf(backend, join(snap, "db"));
     const { appliedIndex: index, appliedTerm: term } = backend.position;
-    const record = { index, term, confState: votersOf(backend) };
-    await writeSnapshotFile(nodeDisk, snap, { metadata: record, data });
+    // If the member was killed before its first flush, etcd too replays the WAL from its first entry.
+    const record = index === 0 ? undefined : { index, term, confState };
+    if (record) await writeSnapshotFile(nodeDisk, snap, { metadata: record, data });
     const hardState = contents.hardState;
     if (!hardState) throw new Error(`the WAL in ${log} has no hard state`);
     await writeEtcdLog(nodeDisk, walDirIn(staging), {
@@ -199,8 +201,9 @@ async function writeFileOf(backend: Backend, path: string): Promise<Uint8Array> 
 }
 
 function votersOf(backend: Backend): ConfState {
+  if (backend.position.appliedIndex === 0) return emptyConfState;
+
   const state = storedConfState(backend);
-  if (state === undefined)
-    throw new Error("the backend has no voter configuration: no entry was ever applied to it");
+  if (state === undefined) throw new Error("the backend has no voter configuration");
   return state;
 }

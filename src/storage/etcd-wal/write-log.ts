@@ -1,4 +1,4 @@
-/** Writes an etcd-compatible WAL that starts at a snapshot. */
+/** Writes an etcd-compatible WAL that starts at a snapshot, or at the first entry. */
 import { encodeEntry, encodeHardState } from "../../codec/raft-log.ts";
 import {
   type Entry,
@@ -17,8 +17,8 @@ export interface NewEtcdLog {
   readonly metadata: Uint8Array;
   readonly hardState: HardState;
   /** Its index must not exceed the commit index, because etcd ignores uncommitted snapshots. */
-  readonly snapshot: SnapshotMetadata;
-  /** The entries that directly follow the snapshot. */
+  readonly snapshot: SnapshotMetadata | undefined;
+  /** The entries that directly follow the snapshot. Without one, they start at index 1. */
   readonly entries: readonly Entry[];
 }
 
@@ -36,7 +36,7 @@ export async function writeEtcdLog(disk: Disk, dir: string, log: NewEtcdLog): Pr
     [RecordType.metadata, log.metadata],
     [RecordType.snapshot, encodeSnapshotRecord(initialSnapshot)],
     [RecordType.hardState, encodeHardState(log.hardState)],
-    [RecordType.snapshot, encodeSnapshotRecord(log.snapshot)],
+    ...(log.snapshot ? [[RecordType.snapshot, encodeSnapshotRecord(log.snapshot)] as const] : []),
     ...log.entries.map((entry) => [RecordType.entry, encodeEntry(entry)] as const),
   ];
   const frames = contents.map(([type, data]) => {
