@@ -152,7 +152,10 @@ describe("utl check", () => {
     for (const { index } of copies) flip(path, index + 250);
     const { status, out } = await utl("check", "--data-dir", dir);
     assert.equal(status, 1);
-    assert.match(out, /^problem: \S+store\.db: log row \d+: the value fails its checksum in \S+\.values$/m);
+    assert.match(
+      out,
+      /^problem: \S+store\.db: log row \d+: the value fails its checksum in \S+\.values, key "/m,
+    );
     assert.match(out, /^\d+ problems found\n$/m);
   });
 

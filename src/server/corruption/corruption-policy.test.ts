@@ -68,3 +68,21 @@ it("reports an error as lasting, which lets a member replace its data, only afte
   await clock.advance(1);
   assert.equal(policy.lasting, badRow);
 });
+
+it("names a corrupt key in the server log, but not in the alarm, which clients see", () => {
+  const logged: unknown[] = [];
+  const policy = new CorruptionPolicy({
+    cluster: { localId: 1n as MemberId, members: () => [] },
+    clock: new FakeClock(),
+    logger: { ...silentLogger, warn: (_message, fields) => void logged.push(fields) },
+    replayedIndex: 0 as RaftIndex,
+    halt: assert.fail,
+  });
+  const error = new BackendCorruptError("db", "row 3", "a value fails its checksum");
+  error.key = '"/private"';
+  policy.attach({} as Backend, { dropCaches() {} });
+  policy.detected(error, () => Promise.reject(error));
+
+  assert.deepEqual(logged, [{ error: `${error.message}, key "/private"` }]);
+  assert.equal(policy.alarm, error.message);
+});

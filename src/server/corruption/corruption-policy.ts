@@ -23,7 +23,7 @@ import {
   type Retry,
   storedAlarm,
 } from "../../storage/backend/backend.ts";
-import type { BackendCorruptError } from "../../storage/backend/errors.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
@@ -268,14 +268,17 @@ export class CorruptionPolicy implements EntryRejections {
     return this.#options.isCache ? "none: the member rebuilds its data from the log" : "replace the member";
   }
 
-  #log(event: "failed" | "recovered" | "corrupt", { message: error }: CorruptionError): void {
+  #log(event: "failed" | "recovered" | "corrupt", cause: CorruptionError): void {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs < (this.#nextLogMs.get(event) ?? nowMs)) return;
     this.#nextLogMs.set(event, nowMs + logIntervalMs);
-    if (event === "failed") logger.warn("a read of the backend failed; retrying", { error });
-    else if (event === "recovered") logger.warn("the error in the backend no longer occurs", { error });
-    else logger.error("detected corruption in the backend", { error, remedy: this.#remedy });
+
+    const key = cause instanceof BackendCorruptError ? cause.key : undefined;
+    const fields = { error: key === undefined ? cause.message : `${cause.message}, key ${key}` };
+    if (event === "failed") logger.warn("a read of the backend failed; retrying", fields);
+    else if (event === "recovered") logger.warn("the error in the backend no longer occurs", fields);
+    else logger.error("detected corruption in the backend", { ...fields, remedy: this.#remedy });
   }
 
   #record(record: CorruptionRecord): void {

@@ -5,6 +5,11 @@ export class BackendCorruptError extends CorruptionError {
   readonly file: string;
   /** The affected row, page or invariant, for example "log row 17". */
   readonly location: string;
+  /**
+   * The quoted key of a corrupt version, if it is known. It is for the server log: `message` also reaches
+   * clients that may not read that key.
+   */
+  key: string | undefined;
 
   constructor(file: string, location: string, what: string, cause?: unknown) {
     super(`backend: ${what} (${location}) in ${file}`, cause === undefined ? undefined : { cause });

@@ -195,6 +195,8 @@ class StoreCheck {
   #corruptValues = 0;
   /** Rows with a corrupt key or link. They also break the checks between tables. */
   #corruptMetadataRows = 0;
+  /** Maps the seq of each such row of `log` to its index in `#problems`, until its key is known. */
+  readonly #unnamed = new Map<number, number>();
   #hasCorruptPages = false;
 
   constructor(
@@ -252,6 +254,15 @@ class StoreCheck {
     this.#report(problem);
   }
 
+  /** Adds the key of the intact `row` to the problem of row `seq` of `log`, if that has corrupt metadata. */
+  #nameCorruptRow(seq: number, row: Row): void {
+    const index = this.#unnamed.get(seq);
+    if (index === undefined) return;
+
+    this.#unnamed.delete(seq);
+    this.#problems[index] += `, key ${keyName(row.storedKey())}`;
+  }
+
   #report(problem: string): void {
     this.#problems.push(problem);
     if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
@@ -295,6 +306,7 @@ class StoreCheck {
 
       const row = intactLogRow(columns);
       if (row === undefined) {
+        this.#unnamed.set(seq, this.#problems.length);
         this.#corruptMetadata(`log row ${seq}: the metadata fails its checksum`);
         continue;
       }
@@ -316,11 +328,11 @@ class StoreCheck {
     const { modRevision: main, sub } = row;
     if (row.hasCorruptValue) {
       this.#corruptValues++;
-      this.#report(`${name}: the value fails its checksum`);
+      this.#report(`${name}: the value fails its checksum, ${describeVersion(row)}`);
     }
     // Not counted as a corrupt row: files that were copied at different times fail in the same way.
     const problem = this.#values.valueProblem(row);
-    if (problem !== undefined) this.#report(problem);
+    if (problem !== undefined) this.#report(`${problem}, ${describeVersion(row)}`);
 
     if (main > state.revision) this.#report(`${name}: revision ${main} is beyond ${state.revision}`);
     if (row.seq >= state.next_seq) this.#report(`${name}: beyond the next row ${state.next_seq}`);
@@ -353,6 +365,7 @@ class StoreCheck {
       this.#report(`${name}: a tombstone that compaction should have removed`);
     if (prev === 0) return;
 
+    this.#nameCorruptRow(prev, row);
     const columns = this.#log.get(prev);
     if (!columns) {
       if (prev >= firstKept) this.#report(`${name}: its previous version, row ${prev}, is missing`);
@@ -391,6 +404,7 @@ class StoreCheck {
 
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== noLease) this.#leased++;
+      this.#nameCorruptRow(row.seq, row);
       this.#checkLatestVersion(name, row, state);
     }
   }
@@ -480,6 +494,9 @@ class StoreCheck {
     }
   }
 }
+
+const describeVersion = (row: Row): string =>
+  `key ${keyName(row.storedKey())} at revision ${row.modRevision}`;
 
 const sharedFields = [
   "modRevision",

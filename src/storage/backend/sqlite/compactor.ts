@@ -11,6 +11,10 @@
  * interrupted by a crash can be repeated. `compact_seq` advances in the transaction of a round's last deletion, which
  * lets `PastReader` tell a compacted row from a lost one.
  *
+ * A corrupt version is deleted like any other, once the scan has reached its successor. Its own link is lost,
+ * so its predecessor is taken from the key's lineage. A corrupt version without such a successor fails the
+ * compaction.
+ *
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
 
@@ -18,10 +22,17 @@ import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlit
 import { KeyTable } from "./key-tables.ts";
 import { LogTable } from "./log-table.ts";
 import { StemWriter } from "./long-keys.ts";
-import { isMilestone, type KeyColumns, type LogColumns } from "./schema.ts";
+import type { Row } from "./record.ts";
+import { isMilestone, type KeyColumns, type LogColumns, type MilestoneColumns } from "./schema.ts";
 import type { State } from "./state.ts";
 import type { ValueWriter } from "./value-writer.ts";
-import { intactKeyRow, intactLogRow } from "./verify-row.ts";
+import {
+  CorruptRowError,
+  corruptVersion,
+  intactKeyRow,
+  intactLogRow,
+  verifyMilestone,
+} from "./verify-row.ts";
 
 /** Rows processed between clock checks. */
 const rowsPerBatch = 200;
@@ -53,23 +64,37 @@ interface Round {
   isLast: boolean;
   /** The seqs to delete. */
   obsolete: number[];
-  /** The same seqs, sorted, once the scan is complete. */
+  /** Corrupt rows whose successors the scan has yet to reach. The round cannot end before that. */
+  readonly corrupt: Set<number>;
+  /** The seqs of `obsolete`, sorted, once the scan is complete. */
   ordered: Float64Array | undefined;
   /** The number of entries of `ordered` already processed. */
   done: number;
 }
 
 function newRound(revision: number, at: number, compactSeq: number): Round {
-  return { revision, at, compactSeq, isLast: false, obsolete: [], ordered: undefined, done: 0 };
+  return {
+    revision,
+    at,
+    compactSeq,
+    isLast: false,
+    obsolete: [],
+    corrupt: new Set(),
+    ordered: undefined,
+    done: 0,
+  };
 }
 
 export class Compactor {
+  readonly #file: string;
   readonly #log: LogTable;
   readonly #stems: StemWriter;
   readonly #values: ValueWriter;
   #round: Round | undefined;
   readonly #select: SqliteStatement<LogColumns>;
+  readonly #cur: KeyTable;
   readonly #tombstones: KeyTable;
+  readonly #milestoneFrom: SqliteStatement<MilestoneColumns>;
   readonly #deleteLog: SqliteStatement;
   readonly #deleteTombstone: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
@@ -78,11 +103,16 @@ export class Compactor {
   readonly #deleteMilestoneOf: SqliteStatement;
 
   constructor(db: SqliteDatabase, file: string, values: ValueWriter) {
+    this.#file = file;
     this.#values = values;
     this.#log = new LogTable(db, file);
     this.#stems = new StemWriter(db, file);
     this.#select = db.prepare("SELECT * FROM log WHERE seq = +?");
+    this.#cur = new KeyTable(db, file, "cur");
     this.#tombstones = new KeyTable(db, file, "tombstone");
+    this.#milestoneFrom = db.prepare(
+      "SELECT * FROM milestone WHERE key = +? AND seq >= +? ORDER BY seq LIMIT 1",
+    );
     this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
     this.#deleteTombstone = db.prepare("DELETE FROM tombstone WHERE key = +?");
     this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
@@ -128,25 +158,78 @@ export class Compactor {
 
   /** Scans the next batch for versions to delete. */
   #collect(round: Round): void {
+    round.isLast = this.#scanOrSkip(round);
+
+    const [corruptSeq] = round.corrupt;
+    if (round.isLast && corruptSeq !== undefined) throw corruptVersion(corruptSeq, this.#file);
+
+    const isFull = round.obsolete.length >= roundRows && corruptSeq === undefined;
+    if (!round.isLast && !isFull) return;
+
+    round.ordered = Float64Array.from(round.obsolete).sort();
+    round.obsolete = [];
+  }
+
+  /** Like `#scan`, but a corrupt row only ends the batch. */
+  #scanOrSkip(round: Round): boolean {
+    try {
+      return this.#scan(round);
+    } catch (error) {
+      // Any other seq may itself be corrupt, and the scan would then resume at the wrong row.
+      const nextSeq = round.at + 1;
+      const row = error instanceof CorruptRowError ? error.row : undefined;
+      if (row?.table !== "log" || row.seq !== nextSeq) throw error;
+
+      round.corrupt.add(nextSeq);
+      round.at = nextSeq;
+      return false;
+    }
+  }
+
+  /** Scans one batch, and returns whether it has reached the compact revision. */
+  #scan(round: Round): boolean {
     const { revision, obsolete } = round;
     let scanned = 0;
     for (const row of this.#log.batchAfter(round.at, rowsPerBatch)) {
       if (row.modRevision > revision) break;
       scanned++;
       round.at = row.seq;
-      if (row.chain > 0) obsolete.push(row.link);
+      if (row.chain > 0) this.#collectPredecessors(round, row);
 
       // A tombstone at the compact revision is kept, so the next compaction must scan that revision again.
       if (row.modRevision === revision) continue;
       round.compactSeq = row.seq;
       if (row.version === 0) obsolete.push(row.seq);
     }
+    return scanned < rowsPerBatch;
+  }
 
-    round.isLast = scanned < rowsPerBatch;
-    if (!round.isLast && obsolete.length < roundRows) return;
+  /** Collects the version that `row` supersedes, and those that corrupt rows before it have superseded. */
+  #collectPredecessors({ obsolete, corrupt }: Round, row: Row): void {
+    let seq: number | undefined = row.link;
+    while (seq !== undefined) {
+      obsolete.push(seq);
+      const wasCorrupt = corrupt.delete(seq);
+      seq = wasCorrupt ? this.#predecessorOf(seq, row.storedKey()) : undefined;
+    }
+  }
 
-    round.ordered = Float64Array.from(obsolete).sort();
-    round.obsolete = [];
+  /**
+   * Finds the link of row `seq` of `log` without reading that row. Undefined for the key's first version.
+   * @throws BackendCorruptError if the key's lineage lacks the row.
+   */
+  #predecessorOf(seq: number, key: Uint8Array): number | undefined {
+    const columns = this.#milestoneFrom.get(key, seq);
+    const newer = columns
+      ? verifyMilestone(columns, this.#file)
+      : (this.#cur.get(key) ?? this.#tombstones.get(key));
+
+    const seqs = newer === undefined ? [] : [newer.seq, ...newer.older];
+    const index = seqs.indexOf(seq);
+    // The seqs end with the first version, or else with a milestone, which the search should have found.
+    const isAtMilestone = index === seqs.length - 1 && newer?.chain !== index;
+    if (index < 0 || isAtMilestone) throw corruptVersion(seq, this.#file);
+    return seqs[index + 1];
   }
 
   /** Deletes up to `limit` versions and their rows in other tables. Returns how many still existed. */

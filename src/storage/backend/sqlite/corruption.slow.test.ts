@@ -20,7 +20,8 @@ import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { trialsOf } from "../../../lib/testing/share.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { compareCounts, compareWith, type Expected, expectedOf } from "../testing/compare.ts";
-import { corruptLogRow, latestLogRow } from "../testing/edit-rows.ts";
+import { everything } from "../testing/contract-subject.ts";
+import { corruptLogRow, latestLogRow, logRows } from "../testing/edit-rows.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { KnownHistory } from "../testing/known-history.ts";
 import { openLocally } from "../testing/local-client.ts";
@@ -255,6 +256,79 @@ describe("a corrupt superseded version", () => {
       assert.deepEqual(await store.compact(builder.revision as Revision), { removed: 1 });
       await store.close();
       assert.deepEqual((await checkStore(dir)).problems, []);
+    });
+  }
+
+  /** Key "ä" has 19 versions on both sides of two milestones, in rows 1 to 19. Row 11 is a tombstone. */
+  async function storeWithCorruptRows(seqs: readonly number[], part: "key" | "value" = "key") {
+    const dir = mkdtempSync(join(tempDir, "superseded-"));
+    const key = Buffer.from("ä").toString("latin1");
+    const builder = new HistoryBuilder();
+    for (let seq = 1; seq <= 19; seq++)
+      builder.transaction(seq === 11 ? { delete: key } : { put: key, value: "v" });
+    builder.put("b");
+
+    const store = await openLocally(dir);
+    await store.write(builder.memtable());
+    await store.close();
+
+    const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
+    for (const row of logRows(db).filter(({ seq }) => seqs.includes(seq))) corruptLogRow(db, row, part);
+    db.close();
+    return { dir, key, builder };
+  }
+
+  for (const seqs of [[1], [2], [8], [9], [10], [11], [17], [18], [19], [7, 8, 9, 10, 11, 12], [3, 19]]) {
+    it(`that no compaction has scanned is removed with its predecessors (rows ${seqs})`, async () => {
+      const { dir, builder } = await storeWithCorruptRows(seqs);
+      const store = await openLocally(dir);
+      await store.write(builder.compactTo(builder.revision).memtable());
+      assert.deepEqual(await store.compact(builder.revision as Revision), { removed: 18 });
+      await store.close();
+      assert.deepEqual((await checkStore(dir)).problems, []);
+    });
+  }
+
+  it("does not make the scan skip rows if its seq is corrupt", async () => {
+    const { dir, builder } = await storeWithCorruptRows([]);
+    const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
+    const { bytes } = logRows(db)[2]!;
+    db.close();
+
+    // The seq precedes the three bytes of SQLite's record header. It changes from 3 to 7.
+    const file = join(dir, fileName);
+    flip(file, readFileSync(file).indexOf(bytes) - 4, 2);
+
+    const store = await openLocally(dir);
+    await store.write(builder.compactTo(builder.revision).memtable());
+    await assert.rejects(store.compact(builder.revision as Revision), /row 7 of log/);
+    await store.close();
+  });
+
+  it("fails a compaction that must keep it, but not a later one", async () => {
+    const { dir, builder } = await storeWithCorruptRows([5]);
+    const store = await openLocally(dir);
+    await store.write(builder.compactTo(6).memtable());
+    await assert.rejects(store.compact(6 as Revision), /row 5 of log/);
+
+    await store.write(builder.compactTo(7).memtable());
+    assert.deepEqual(await store.compact(7 as Revision), { removed: 5 });
+    await store.close();
+    assert.deepEqual((await checkStore(dir)).problems, []);
+  });
+
+  for (const part of ["key", "value"] as const) {
+    it(`is reported with its key, except in the message for clients (${part})`, async () => {
+      const { dir, key } = await storeWithCorruptRows([5, 19], part);
+      const { problems } = await checkStore(dir);
+      assert.match(problems[0]!, /^log row 5: .*, key "ä"/);
+      assert.match(problems[1]!, /^log row 19: .*, key "ä"/);
+
+      const store = await openLocally(dir);
+      const expected = { key: '"ä"', message: /^[^"]*$/ };
+      assert.throws(() => store.versionAt(key, 21 as Revision), expected);
+      assert.throws(() => store.scan(everything, { atRevision: 21 as Revision, limit: 8 }), expected);
+      await store.close();
     });
   }
 });

@@ -33,9 +33,10 @@ export class LogTable {
     );
   }
 
-  get(seq: number): Row | undefined {
+  /** An error names the key of `latest`, the row of `cur` or `tombstone` that has led to `seq`. */
+  get(seq: number, latest?: Row): Row | undefined {
     const columns = this.#get.get(seq);
-    return columns ? verifyLogRow(columns, this.#file) : undefined;
+    return columns ? verifyLogRow(columns, this.#file, latest) : undefined;
   }
 
   /** Returns the last row at or before `seq`. */
@@ -44,10 +45,12 @@ export class LogTable {
     return columns ? verifyLogRow(columns, this.#file) : undefined;
   }
 
-  /** Yields the row of each seq, or undefined if it is missing. Each row is fetched only when it is needed. */
-  *each(seqs: readonly number[]): Generator<Row | undefined> {
-    for (const columns of this.#each.iterate(JSON.stringify(seqs))) {
-      yield columns.seq === null ? undefined : verifyLogRow(columns, this.#file);
+  /** Like `get`, for each of `wanted`. Each row is fetched only when it is needed. */
+  *each(wanted: readonly { readonly seq: number; readonly latest: Row }[]): Generator<Row | undefined> {
+    let index = 0;
+    for (const columns of this.#each.iterate(JSON.stringify(wanted.map(({ seq }) => seq)))) {
+      const { latest } = wanted[index++]!;
+      yield columns.seq === null ? undefined : verifyLogRow(columns, this.#file, latest);
     }
   }
 

@@ -118,7 +118,7 @@ export class PastReader {
   /** Returns the row of `log` that was current at revision `at`, given the key's row in `cur` or `tombstone`. */
   versionAt(latest: Row, at: number): Row | undefined {
     const location = this.locate(latest, at);
-    return location && this.#confirm(location, this.#log.get(location.seq), at);
+    return location && this.#confirm(location, this.#log.get(location.seq, latest), at);
   }
 
   /** Like `versionAt`, for the results of `locate`. Each row is fetched only when it is needed. */
@@ -126,7 +126,7 @@ export class PastReader {
     if (locations.length === 0) return;
 
     let index = 0;
-    for (const row of this.#log.each(locations.map(({ seq }) => seq))) {
+    for (const row of this.#log.each(locations)) {
       yield this.#confirm(locations[index++]!, row, at);
     }
   }

@@ -147,7 +147,7 @@ it("detects a corrupt value, salvages the others, and frees it in a compaction",
   const error = /a value fails its checksum \(row 2 of log\) in .*store\.values/;
   assert.match(
     (await checkStore(dir)).problems.join(),
-    /^log row 2: the value fails its checksum in \S+\.values$/,
+    /^log row 2: the value fails its checksum in \S+\.values, key "b" at revision 3$/,
   );
 
   const salvage = await Salvage.open(dir);

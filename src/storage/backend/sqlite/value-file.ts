@@ -16,7 +16,7 @@ import type { ValueDigest } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import type { Row } from "./record.ts";
 import { largeValueBytesMin } from "./schema.ts";
-import { verifyValue } from "./verify-row.ts";
+import { corruptValue, verifyValue } from "./verify-row.ts";
 
 export const blockBytes = 512;
 
@@ -90,7 +90,7 @@ export class ValueReader {
     const bytes = arena?.allocate(reference.valueBytes) ?? unclearedBytes(reference.valueBytes);
     const isComplete = this.read(reference.extents, bytes);
     if (isComplete && crc32(bytes) === reference.crc32) return bytes;
-    throw new BackendCorruptError(this.#path, `row ${row.seq} of log`, "a value fails its checksum");
+    throw corruptValue(row, this.#path);
   }
 
   /** Reads `extents` until they end or `into` is full, without verification. Returns false at the end of the file. */

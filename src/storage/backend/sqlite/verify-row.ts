@@ -1,5 +1,7 @@
 /** Checksum verification, applied to every row before it is used. */
+import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { SqliteValue } from "../../../lib/runtime/sqlite.ts";
+import { encodeUtf8, tryDecodeUtf8 } from "../../../lib/utf8.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "./checksums.ts";
 import { decodeKeyedRecord, decodeRecord, type Row } from "./record.ts";
@@ -14,10 +16,25 @@ import {
   tableOf,
 } from "./schema.ts";
 
+const keyNameBytesMax = 200;
+
 /** Formats a key for an error message. A corrupt key may have any type. */
 export function keyName(key: SqliteValue): string {
-  const text = key instanceof Uint8Array ? Buffer.from(key).toString("latin1") : String(key);
-  return JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}...` : text);
+  const bytes = key instanceof Uint8Array ? key : encodeUtf8(String(key));
+  const start = bytes.subarray(0, keyNameBytesMax);
+  const text = tryDecodeUtf8(start) ?? toBinaryKey(start);
+  return JSON.stringify(bytes.length > keyNameBytesMax ? `${text}...` : text);
+}
+
+/** Returns `error` with the key of `version`, which may be any version of that key. */
+function withKeyOf(version: Row | undefined, error: BackendCorruptError): BackendCorruptError {
+  error.key = version && keyName(version.storedKey());
+  return error;
+}
+
+/** `file` is the one that has the value. */
+export function corruptValue(row: Row, file: string): BackendCorruptError {
+  return withKeyOf(row, new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum"));
 }
 
 /** A row whose key and fields may have a second copy. `key` is formatted by `keyName`. */
@@ -62,19 +79,24 @@ export function intactLogRow({ seq, record }: LogColumns): Row | undefined {
   return row?.seq === seq ? row : undefined;
 }
 
-/** @throws BackendCorruptError unless `intactLogRow` accepts the row. */
-export function verifyLogRow(columns: LogColumns, file: string): Row {
+export function corruptVersion(seq: number, file: string): CorruptRowError {
+  return new CorruptRowError(file, { table: "log", seq }, "a version fails its checksum");
+}
+
+/**
+ * @param latest The row of `cur` or `tombstone` that has led to this one, if any.
+ * @throws BackendCorruptError unless `intactLogRow` accepts the row.
+ */
+export function verifyLogRow(columns: LogColumns, file: string, latest?: Row): Row {
   const row = intactLogRow(columns);
   if (row !== undefined) return row;
 
-  throw new CorruptRowError(file, { table: "log", seq: columns.seq }, "a version fails its checksum");
+  throw withKeyOf(latest, corruptVersion(columns.seq, file));
 }
 
 /** Verifies the stored value. A value in the value file is verified when it is read. */
 export function verifyValue(row: Row, file: string): void {
-  if (row.hasCorruptValue) {
-    throw new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum");
-  }
+  if (row.hasCorruptValue) throw corruptValue(row, file);
 }
 
 export function intactMilestone({ key, seq, record }: MilestoneColumns): Row | undefined {
