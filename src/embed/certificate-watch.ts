@@ -114,10 +114,12 @@ function expiriesOf({ settings, serverOptions, cachedClientOptions }: TlsIdentit
   const { side, certFile, clientCertFile, trustedCaFile } = settings;
   // Certificates from a cluster secret do not expire.
   if (settings.issue) return [];
+  // The host's bundle, which replaces a missing CA file, often has expired CAs.
+  const ca = trustedCaFile === "" ? undefined : serverOptions.ca;
   const found = [
     ...expiriesInPem({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
     // `ca` is an array of the certificates in the CA bundle.
-    ...expiriesInPem({ endpoint: side, use: "authority", file: trustedCaFile }, serverOptions.ca)
+    ...expiriesInPem({ endpoint: side, use: "authority", file: trustedCaFile }, ca)
       .toSorted((a, b) => a.expiryMs - b.expiryMs)
       .slice(0, caCertificatesMax),
   ];

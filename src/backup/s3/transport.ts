@@ -9,6 +9,7 @@ import { HttpRequest } from "@smithy/core/protocols";
 import { NodeHttpHandler } from "@smithy/node-http-handler";
 import { socketLookup } from "../../lib/runtime/lookup-host.ts";
 import { defaultPort, type HttpProxy, proxyFor } from "../../transport/http1/proxy.ts";
+import { withDefaultCas } from "../../transport/tls/default-cas.ts";
 import type { Secrets } from "./s3-error.ts";
 
 const connectTimeoutMs = 10_000;
@@ -16,20 +17,18 @@ const idleTimeoutMs = 60_000;
 const pooling = { keepAlive: true, maxSockets: 50, ...socketLookup };
 
 /**
- * Trusts the runtime's CAs, the system CA store (or `SSL_CERT_FILE`) and the PEM file at `bundlePath`.
+ * Trusts only the PEM file at `bundlePath`, as the AWS CLI does, or else the default CAs.
  * @throws Error if that file is unreadable or contains no certificate.
  */
 export async function loadTrustedCas(bundlePath: string | undefined): Promise<SecureContext> {
-  const ca = new Set([...tls.getCACertificates("default"), ...tls.getCACertificates("system")]);
-  if (bundlePath !== undefined) {
-    const subject = `the CA bundle ${bundlePath} (AWS_CA_BUNDLE or ca_bundle)`;
-    const bundle = await readFile(bundlePath, "utf8").catch((error: Error) => {
-      throw new Error(`${subject} cannot be read: ${error.message}`);
-    });
-    if (!bundle.includes("CERTIFICATE-----")) throw new Error(`${subject} contains no PEM certificate`);
-    ca.add(bundle);
-  }
-  return tls.createSecureContext({ ca: [...ca] });
+  if (bundlePath === undefined) return tls.createSecureContext(withDefaultCas());
+
+  const subject = `the CA bundle ${bundlePath} (AWS_CA_BUNDLE or ca_bundle)`;
+  const bundle = await readFile(bundlePath, "utf8").catch((error: Error) => {
+    throw new Error(`${subject} cannot be read: ${error.message}`);
+  });
+  if (!bundle.includes("CERTIFICATE-----")) throw new Error(`${subject} contains no PEM certificate`);
+  return tls.createSecureContext({ ca: bundle });
 }
 
 /** A request handler for the AWS SDK. It selects the route per request, because S3 and STS may need different routes. */

@@ -12,7 +12,7 @@ import { plainText, timeoutCause } from "./keyspace.ts";
 
 /** `ca`, `cert` and `key` are PEM contents. Files are read again for each connection, so they can be renewed. */
 export interface TlsOptions {
-  /** The CAs that may have signed the server's certificate. Default: the runtime's CAs. */
+  /** The CAs that may have signed the server's certificate. Default: the host's CAs. */
   readonly ca?: Bytes | undefined;
   /** The client certificate, for mTLS. Requires `key`. */
   readonly cert?: Bytes | undefined;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { handshakeErrorOf, verificationErrorOf } from "./client-error.ts";
+import { handshakeErrorOf } from "./client-error.ts";
 
 const failed = (code: string, message = "m"): Error => Object.assign(new Error(message), { code });
 
@@ -34,16 +34,5 @@ describe("handshakeErrorOf", () => {
       handshakeErrorOf(failed("X", "received corrupt message"), "").text,
       "tls: received corrupt message",
     );
-  });
-});
-
-describe("verificationErrorOf", () => {
-  it("uses Go's message, or else the runtime's code", () => {
-    assert.match(
-      verificationErrorOf("SELF_SIGNED_CERT_IN_CHAIN"),
-      /^tls: failed to verify certificate: x509: certificate signed by unknown/,
-    );
-    assert.equal(verificationErrorOf("CERT_UNTRUSTED"), "tls: failed to verify certificate: CERT_UNTRUSTED");
-    assert.match(verificationErrorOf(undefined), /no reason given/);
   });
 });

@@ -1,6 +1,7 @@
 /** Maps each runtime's handshake errors to Go's error messages. */
 
-const unknownAuthority = "tls: failed to verify certificate: x509: certificate signed by unknown authority";
+export const unknownAuthority =
+  "tls: failed to verify certificate: x509: certificate signed by unknown authority";
 
 /** Includes the remedy, because etcd accepts these certificates. */
 export const keyUsageMessage =
@@ -56,15 +57,9 @@ export function handshakeErrorOf(cause: Error, authorizationError: unknown): Han
   return { text, isHangUp: false };
 }
 
-/** Translates a runtime's certificate verification error to Go's message, if one is known. */
-export function verificationErrorOf(authorizationError: unknown): string {
-  const code = codeOf(authorizationError) ?? "no reason given";
-  return byCode[code] ?? `tls: failed to verify certificate: ${code}`;
-}
-
 /**
- * Like `verificationErrorOf`, for a handshake that the runtime aborted. Returns undefined if the certificate
- * was not the cause.
+ * Returns Go's message for a handshake that the runtime aborted, or undefined if the certificate was not the
+ * cause.
  */
 export function certificateErrorOf(cause: Error): string | undefined {
   const text = byCode[codeOf(cause) ?? ""];

@@ -3,6 +3,7 @@ import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { hostForRequest } from "../../lib/request-host.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hostnameError, peerCertificate } from "./certificate-names.ts";
+import { withDefaultCas } from "./default-cas.ts";
 import { peerCertificateError } from "./verify-peer-certificate.ts";
 
 /** The event that a `connectVerified` socket emits when ready. Use it instead of "secureConnect". */
@@ -11,9 +12,11 @@ export const verified = "verified";
 /**
  * Like `connect` from node:tls, but the socket is ready only once it emits `verified`. If the server's
  * certificate is invalid or does not match the host (`servername`, or else `host`), the socket emits an
- * "error" with Go's message instead. `rejectUnauthorized: false` disables verification.
+ * "error" with Go's message instead. `rejectUnauthorized: false` disables verification. Without `ca`, the
+ * default CAs apply.
  */
-export function connectVerified(options: ConnectionOptions): TLSSocket {
+export function connectVerified(given: ConnectionOptions): TLSSocket {
+  const options = withDefaultCas(given);
   // Otherwise the runtime would close the connection before the certificate could be verified here.
   const socket = tls().connect({ ...options, rejectUnauthorized: false });
   socket.once("secureConnect", () => {

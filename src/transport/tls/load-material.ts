@@ -7,6 +7,7 @@ import { describeAccessError } from "../../lib/runtime/access-error.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";
+import { hostCas } from "./default-cas.ts";
 import { type RevocationList, readRevocationList } from "./read-crl.ts";
 import { certificatesIn } from "./read-pem.ts";
 import { requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
@@ -24,7 +25,7 @@ export interface TlsMaterial {
  * Loads the files named in `settings`. Rejects if they are unusable, with Go's message where there is one.
  */
 export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> {
-  const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, crlFile } = settings;
+  const { certFile, keyFile, clientCertFile, clientKeyFile, crlFile } = settings;
   if (certFile === "" || keyFile === "") {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
   }
@@ -38,7 +39,7 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
   const issued = await settings.issue?.();
   const serverPair = issued ?? (await readPair(certFile, keyFile));
   const clientPair = clientCertFile === "" ? serverPair : await readPair(clientCertFile, clientKeyFile);
-  const ca = issued?.ca ?? (trustedCaFile === "" ? undefined : await readCaBundle(trustedCaFile));
+  const ca = issued?.ca ?? (await readCas(settings));
   const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));
 
   // As in etcd, every certificate in the file is a trust anchor, even if it is not self-signed.
@@ -67,6 +68,14 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
   tls().createSecureContext(server);
   tls().createSecureContext({ ...common, ...clientPair });
   return { server, client, revoked };
+}
+
+/** As in etcd, the host's CAs replace a missing CA file. Returns undefined if nothing is verified. */
+async function readCas(settings: TlsSettings): Promise<string[] | undefined> {
+  if (settings.trustedCaFile !== "") return readCaBundle(settings.trustedCaFile);
+
+  const verifiesServers = settings.side === "peer" && !settings.selfSigned;
+  return verifiesServers || settings.clientCertAuth ? hostCas() : undefined;
 }
 
 /** Bun needs P-521 to use TLS 1.2 with a certificate that etcd generated. */

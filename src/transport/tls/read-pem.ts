@@ -2,9 +2,12 @@ import { X509Certificate } from "node:crypto";
 
 const pemCertificate = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
+/** Returns the PEM blocks of the certificates in `pem`, without parsing them. */
+export const certificateBlocksIn = (pem: string): string[] => pem.match(pemCertificate) ?? [];
+
 /**
  * Returns all certificates in PEM text, in order.
  * @throws The runtime's error if a block is not a valid certificate.
  */
 export const certificatesIn = (pem: string): X509Certificate[] =>
-  (pem.match(pemCertificate) ?? []).map((block) => new X509Certificate(block));
+  certificateBlocksIn(pem).map((block) => new X509Certificate(block));

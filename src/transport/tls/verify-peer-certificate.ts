@@ -5,7 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { chainOf, peerCertificate } from "./certificate-names.ts";
-import { verificationErrorOf } from "./client-error.ts";
+import { unknownAuthority } from "./client-error.ts";
 import { certificatesIn } from "./read-pem.ts";
 import type { CaOption } from "./tls-settings.ts";
 import {
@@ -17,16 +17,16 @@ import {
 
 /**
  * Verifies the peer after a handshake with `rejectUnauthorized: false`. Returns Go's error message, or
- * undefined if the certificate is valid. `ca` must be the value used for the handshake. If it is undefined,
- * the runtime's default CAs apply and its result is final.
+ * undefined if the certificate is valid. `ca` must be the value used for the handshake.
  */
 export function peerCertificateError(
   socket: TLSSocket,
   ca: CaOption,
   usage: ChainOptions["usage"],
 ): string | undefined {
-  if (isAcceptedByRuntime(socket, ca)) return undefined;
-  if (ca === undefined) return verificationErrorOf(socket.authorizationError);
+  // The runtime would have used its own CAs instead of an empty list or file.
+  if (ca === undefined || !hasCertificate(ca)) return unknownAuthority;
+  if (isAcceptedByRuntime(socket)) return undefined;
 
   const error = chainVerificationError(presentedChain(socket), {
     trustAnchors: parseTrustAnchors(ca),
@@ -54,8 +54,11 @@ function otherSecretHint(socket: TLSSocket, ca: NonNullable<CaOption>): string {
  * Whether the runtime accepted the certificate and its result is reliable. Deno follows a chain only up to
  * the CAs in `ca`, without checking their validity periods or path length constraints.
  */
-const isAcceptedByRuntime = (socket: TLSSocket, ca: CaOption): boolean =>
-  socket.authorized && (ca === undefined || !("deno" in process.versions));
+const isAcceptedByRuntime = (socket: TLSSocket): boolean =>
+  socket.authorized && !("deno" in process.versions);
+
+const hasCertificate = (ca: NonNullable<CaOption>): boolean =>
+  [ca].flat().some((pem) => pem.includes("CERTIFICATE-----"));
 
 /**
  * Well above the size of a normal chain. Any peer can send 300 certificates, and Bun takes 0.1 ms to return

@@ -4,6 +4,7 @@ import type { ConnectionOptions } from "node:tls";
 import { put } from "../../../client/methods/kv.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
 import { socketLookup } from "../../../lib/runtime/lookup-host.ts";
+import { withDefaultCas } from "../../../transport/tls/default-cas.ts";
 import type { CtlCall } from "../call.ts";
 import { QuietExit } from "../exit.ts";
 import {
@@ -101,9 +102,10 @@ async function readMetric(
 }
 
 async function fetchText(url: string, tls: ConnectionOptions | undefined): Promise<string> {
-  const { get } = url.startsWith("https:") ? await import("node:https") : await import("node:http");
+  const isSecure = url.startsWith("https:");
+  const { get } = isSecure ? await import("node:https") : await import("node:http");
   return new Promise((resolve, reject) => {
-    const request = get(url, { ...tls, ...socketLookup }, (response) => {
+    const request = get(url, { ...(isSecure && withDefaultCas(tls)), ...socketLookup }, (response) => {
       let text = "";
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {

@@ -3,6 +3,7 @@ import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { ConnectionOptions } from "node:tls";
 import { socketLookup } from "../../../../lib/runtime/lookup-host.ts";
+import { withDefaultCas } from "../../../../transport/tls/default-cas.ts";
 
 const timeoutMs = 10_000;
 const bytesMax = 64 * 1024 * 1024;
@@ -30,7 +31,7 @@ export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | un
     };
     const call =
       url.protocol === "https:"
-        ? requestHttps(url, { ...tls, ...socketLookup, timeout: timeoutMs }, onResponse)
+        ? requestHttps(url, { ...withDefaultCas(tls), ...socketLookup, timeout: timeoutMs }, onResponse)
         : requestHttp(url, { ...socketLookup, timeout: timeoutMs }, onResponse);
     call.on("timeout", () => call.destroy(new Error("upstream metrics request timed out")));
     call.on("error", reject);
