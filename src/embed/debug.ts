@@ -3,7 +3,7 @@
 import type { Profiles } from "../api/http/debug/pprof.ts";
 import type { Variables } from "../api/http/debug/vars.ts";
 import { redactArgs } from "../config/redact.ts";
-import { processStats } from "../lib/runtime/process-stats.ts";
+import { memoryUsage, processStats } from "../lib/runtime/process-stats.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { formatId } from "../state/membership/member.ts";
 
@@ -15,7 +15,7 @@ export function variablesOf(server: EtcdServer): Variables {
     file_descriptor_limit: () => processStats().maxFiles,
     // The available subset of Go's `runtime.MemStats` fields.
     memstats: () => {
-      const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
+      const { rss = 0, heapTotal = 0, heapUsed = 0, external = 0 } = memoryUsage() ?? {};
       return { Alloc: heapUsed, Sys: rss, HeapAlloc: heapUsed, HeapSys: heapTotal, OtherSys: external };
     },
     "raft.status": () => {

@@ -2,9 +2,10 @@
  * Keeps garbage from pushing the process over its memory limit. The runtime schedules collections by the size of
  * the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does nothing.
  */
-import { readFileSync } from "node:fs";
 import type { Clock } from "../clock.ts";
+import { memoryUsage, residentBytes } from "./process-stats.ts";
 import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
+import { readOrEmpty } from "./reservation-limit.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;
@@ -40,7 +41,7 @@ export interface ProcessMemory {
 export const processMemory: ProcessMemory | undefined = canCollect
   ? {
       anonymousBytes,
-      heapBytes: () => process.memoryUsage().heapUsed,
+      heapBytes,
       cpuMs() {
         const { user, system } = process.cpuUsage();
         return (user + system) / 1000;
@@ -66,9 +67,10 @@ export function noteGarbage(bytes: number): void {
 /**
  * Returns a function that measures anonymous memory after any collection that is due. Returns undefined unless
  * `collectUnderPressure` is running: the figure would include any amount of garbage, or an application that embeds the server.
+ * Also returns undefined if this host has no such measurement.
  */
 export function memoryGauge(): (() => number) | undefined {
-  if (polls.size === 0) return undefined;
+  if (polls.size === 0 || anonymousBytes() === 0) return undefined;
   return () => {
     for (const poll of polls) poll();
     return anonymousBytes();
@@ -127,11 +129,21 @@ export function collectUnderPressure(
   };
 }
 
-/** This process's `RssAnon`, or its resident set size on other systems than Linux. */
+let lastAnonymousBytes = 0;
+let lastHeapBytes = 0;
+
+/**
+ * This process's `RssAnon`, or its resident set size on other systems than Linux. If the measurement fails,
+ * returns the previous one, or 0.
+ */
 export function anonymousBytes(): number {
-  try {
-    return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))![1]) * 1024;
-  } catch {
-    return process.memoryUsage.rss();
-  }
+  const kibibytes = /^RssAnon:\s+(\d+)/m.exec(readOrEmpty("/proc/self/status"))?.[1];
+  const bytes = kibibytes === undefined ? residentBytes() : Number(kibibytes) * 1024;
+  lastAnonymousBytes = bytes ?? lastAnonymousBytes;
+  return lastAnonymousBytes;
+}
+
+function heapBytes(): number {
+  lastHeapBytes = memoryUsage()?.heapUsed ?? lastHeapBytes;
+  return lastHeapBytes;
 }

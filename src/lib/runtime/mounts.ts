@@ -139,7 +139,9 @@ export async function mountedDeviceOf(descriptor: number): Promise<string | unde
   return mounts.find((mount) => mount.id === id)?.device;
 }
 
-/** Like `realpath`, but the path and the targets of its links need not exist. */
+/**
+ * Like `realpath`, but the path and the targets of its links need not exist. Unlike Bun's, it needs no /proc.
+ */
 export async function resolveLinks(path: string, linksLeft = linksMax): Promise<string> {
   const absolute = resolve(path);
   const real = await realpath(absolute).catch(() => undefined);

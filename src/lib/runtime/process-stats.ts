@@ -21,13 +21,32 @@ export function processStats(): ProcessStats {
   const { user, system } = process.cpuUsage();
   return {
     cpuSeconds: (user + system) / 1e6,
-    residentBytes: process.memoryUsage.rss(),
+    residentBytes: residentBytes() ?? Number.NaN,
     virtualBytes: fromProc("status", /^VmSize:\s+(\d+) kB/m) * 1024,
     virtualMaxBytes: addressSpaceLimit(),
     ...networkBytes(),
     openFiles: countOpenFiles(),
     maxFiles: openFilesMax(),
   };
+}
+
+/** Returns undefined if the measurement fails. On Linux, it needs /proc and a free file descriptor. */
+export function residentBytes(): number | undefined {
+  try {
+    // Deno reports a failure as 0.
+    return process.memoryUsage.rss() || undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Like `process.memoryUsage`, but returns undefined where `residentBytes` does. */
+export function memoryUsage(): NodeJS.MemoryUsage | undefined {
+  try {
+    return process.memoryUsage();
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns the limit on open file descriptors, including sockets, or NaN if it is unknown. */

@@ -10,12 +10,12 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { realpath } from "node:fs/promises";
 import { join } from "node:path";
 import { writeTextFile } from "../../lib/disk.ts";
 import { crc32 } from "../../lib/runtime/crc32.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { resolveLinks } from "../../lib/runtime/mounts.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import type { DataPaths } from "./layout.ts";
 import { names } from "./layout.ts";
@@ -34,8 +34,8 @@ export interface WalBinding {
  * @throws DirInUseError if another server or tool holds the lock.
  */
 export async function lockWalDir(walDir: string, member: string): Promise<DirLock> {
-  const realWalDir = await realpath(walDir);
-  const realMember = await realpath(member);
+  const realWalDir = await resolveLinks(walDir);
+  const realMember = await resolveLinks(member);
   if (realWalDir === realMember) return { release: () => {} };
   return lockDir(walDir);
 }

@@ -1,0 +1,97 @@
+/**
+ * Standard input and output by their descriptors. The process shares them with its parent and with the other
+ * commands of a script. The runtimes' streams, such as `process.stdout`, make a pipe or socket non-blocking
+ * for all of those on first access, and read more input than was requested.
+ */
+import { closeSync, read, writeSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isatty } from "node:tty";
+
+/** How often a descriptor is polled if another process has made it non-blocking. */
+const retryMs = 5;
+/** The status that a shell reports for a process killed by SIGPIPE. */
+const brokenPipeStatus = 141;
+
+const isNode = !("bun" in process.versions || "deno" in process.versions);
+/** Node cannot exit during a read of a descriptor, and only the stream decodes a Windows console's input. */
+const readsStream = isNode || process.platform === "win32";
+
+/**
+ * Node opens its output streams by itself, for a worker or when a socket closes. This undoes the effect
+ * early.
+ */
+export function keepOutputsBlocking(): void {
+  if (!isNode) return;
+
+  type Stream = { _handle?: { setBlocking?(isBlocking: boolean): void } };
+  for (const stream of [process.stdout, process.stderr]) (stream as Stream)._handle?.setBlocking?.(true);
+}
+
+/**
+ * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE or any other write error.
+ */
+export function writeAll(fd: 1 | 2, data: string | Uint8Array): void {
+  const bytes = typeof data === "string" ? Buffer.from(data) : data;
+  for (let at = 0; at < bytes.length; ) {
+    try {
+      at += writeSync(fd, bytes, at);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === "EPIPE") process.exit(brokenPipeStatus);
+      if (code !== "EAGAIN") {
+        if (fd === 1) writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
+        process.exit(1);
+      }
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryMs);
+    }
+  }
+}
+
+/**
+ * Waits for standard input and returns at most `bytesMax` bytes of it, or none at its end.
+ * @throws The system's error if it cannot be read.
+ */
+export async function readInput(bytesMax: number): Promise<Buffer> {
+  if (readsStream) return readStream(bytesMax);
+
+  const buffer = Buffer.allocUnsafe(bytesMax);
+  for (;;) {
+    try {
+      return buffer.subarray(0, await readOnce(buffer));
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "EAGAIN" && code !== "EINTR") throw error;
+      await sleep(retryMs);
+    }
+  }
+}
+
+let chunks: AsyncIterator<Buffer> | undefined;
+let unread: Buffer = Buffer.alloc(0);
+
+async function readStream(bytesMax: number): Promise<Buffer> {
+  chunks ??= process.stdin[Symbol.asyncIterator]();
+  if (unread.length === 0) unread = (await chunks.next()).value ?? unread;
+
+  const bytes = unread.subarray(0, bytesMax);
+  unread = unread.subarray(bytesMax);
+  return bytes;
+}
+
+function readOnce(buffer: Buffer): Promise<number> {
+  return new Promise((resolve, reject) => {
+    read(0, buffer, 0, buffer.length, null, (error, length) => (error ? reject(error) : resolve(length)));
+  });
+}
+
+/**
+ * Exits without changing a terminal's mode. The runtimes would restore the mode that it had at startup, also
+ * from a background job while an editor is using it.
+ */
+export function exitProcess(status: number): never {
+  // This listener runs last, so the others can still write.
+  process.once("exit", () => {
+    for (const fd of [0, 1, 2]) if (isatty(fd)) closeSync(fd);
+  });
+  process.exit(status);
+}

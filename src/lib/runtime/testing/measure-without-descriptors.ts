@@ -1,0 +1,14 @@
+/** Uses up all file descriptors, takes every measurement of memory, and prints the anonymous bytes. */
+import { openSync } from "node:fs";
+import { anonymousBytes, processMemory } from "../memory-pressure.ts";
+import { processStats } from "../process-stats.ts";
+import { writeAll } from "../stdio.ts";
+
+anonymousBytes();
+try {
+  for (;;) openSync("/dev/null", "r");
+} catch {
+  processStats();
+  processMemory?.heapBytes();
+  writeAll(1, String(anonymousBytes()));
+}
