@@ -14,7 +14,7 @@ RUN install -D -m 644 LICENSE /rootfs/usr/share/doc/etclite/LICENSE \
     --licences /rootfs/usr/share/doc/etclite/THIRD-PARTY-LICENSES.txt
 WORKDIR /rootfs
 # A new volume inherits the mode of its mount point, so any user can write to the data directories commonly used with etcd's image.
-RUN for name in etclite etcdctl etcdutl; do ln -s etcd "usr/local/bin/$name"; done \
+RUN for name in etclite etcdctl etcdutl; do ln usr/local/bin/etcd "usr/local/bin/$name"; done \
   && install -d -m 1777 var/lib/etcd var/etcd etcd etcd-data data
 
 FROM ${BASE_IMAGE}

@@ -9,9 +9,10 @@
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { rootCertificates } from "node:tls";
 import { gzipSync } from "node:zlib";
 import { type Architecture, libc } from "./libc.ts";
-import { dir, type Entry, file, link, writeTar } from "./tar.ts";
+import { dir, type Entry, file, hardLink, writeTar } from "./tar.ts";
 import type { Version } from "./version.ts";
 
 const ociType = (name: string): string => `application/vnd.oci.image.${name}`;
@@ -21,7 +22,10 @@ const users = { root: 0, nonroot: 65532, nobody: 65534 };
 /** Data directories commonly used with etcd's image. A new volume inherits their mode, so `--user` can select any user. */
 export const dataDirs = ["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"];
 
-/** The other names of /usr/local/bin/etcd. */
+/**
+ * The other names of /usr/local/bin/etcd. They are hard links, because `docker cp` would copy a symbolic link
+ * without its target.
+ */
 export const binaryLinks = ["etclite", "etcdctl", "etcdutl"];
 
 /**
@@ -102,28 +106,33 @@ export async function buildImage(
   return { architecture, manifest, config, layers, blobs };
 }
 
-/** The minimal system files: users and groups, name resolution settings, the OS release and /tmp. */
+/**
+ * The minimal system files: users and groups, name resolution settings, the public CAs, the OS release and
+ * /tmp.
+ */
 function system(): Entry[] {
   const accounts = Object.entries(users);
   return [
     file("etc/passwd", accounts.map(([name, id]) => `${name}:x:${id}:${id}::/:/sbin/nologin\n`).join("")),
     file("etc/group", accounts.map(([name, id]) => `${name}:x:${id}:\n`).join("")),
     file("etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n"),
+    file("etc/ssl/certs/ca-certificates.crt", `${rootCertificates.join("\n")}\n`),
     file("etc/os-release", 'NAME="Debian GNU/Linux"\nID=debian\nVERSION_ID="13"\n'),
     dir("tmp", 0o1777),
   ];
 }
 
-function binaryLayer(unpacked: ReadonlyMap<string, Entry>): Entry[] {
+export function binaryLayer(unpacked: ReadonlyMap<string, Entry>): Entry[] {
   const documents = ["LICENSE", "THIRD-PARTY-LICENSES.txt", "sbom.cdx.json"];
   const from = (name: string, path: string): Entry => {
     const entry = unpacked.get(name);
     if (entry === undefined) throw new Error(`the release archive is missing ${name}`);
     return { ...entry, path };
   };
+  const binary = from("etcd", "usr/local/bin/etcd");
   return [
-    from("etcd", "usr/local/bin/etcd"),
-    ...binaryLinks.map((name) => link(`usr/local/bin/${name}`, "etcd")),
+    binary,
+    ...binaryLinks.map((name) => hardLink(`usr/local/bin/${name}`, binary)),
     ...documents.map((name) => from(name, `usr/share/doc/etclite/${name}`)),
     ...dataDirs.map((path) => dir(path, 0o1777)),
   ];

@@ -2,13 +2,14 @@
 import { posix } from "node:path";
 import { Header, Parser, type ReadEntry } from "tar";
 
-/** A file, a symbolic link, or a directory (which has neither `data` nor `link`). */
+/** A file, a link, or a directory (which has neither `data` nor `link`). */
 export interface Entry {
   /** Has no leading or trailing slash. */
   readonly path: string;
   readonly mode: number;
   readonly data?: Uint8Array;
   readonly link?: string;
+  readonly isHardLink?: boolean;
 }
 
 export const file = (path: string, data: Uint8Array | string, mode = 0o644): Entry => ({
@@ -18,10 +19,19 @@ export const file = (path: string, data: Uint8Array | string, mode = 0o644): Ent
 });
 export const dir = (path: string, mode = 0o755): Entry => ({ path, mode });
 export const link = (path: string, target: string): Entry => ({ path, mode: 0o777, link: target });
+/**
+ * Another name of `target`. Extraction applies the mode of every name to the one file, so they must agree.
+ */
+export const hardLink = (path: string, target: Entry): Entry => ({
+  path,
+  mode: target.mode,
+  link: target.path,
+  isHardLink: true,
+});
 
 const blockBytes = 512;
 
-/** Writes `entries` and their parent directories, sorted by path. */
+/** Writes `entries` and their parent directories, sorted by path. A hard link must sort after its target. */
 export function writeTar(entries: readonly Entry[], date: Date): Buffer {
   const all = new Map(entries.map((entry) => [entry.path, entry]));
   for (const { path } of entries)
@@ -32,11 +42,12 @@ export function writeTar(entries: readonly Entry[], date: Date): Buffer {
   return Buffer.concat([...blocks, Buffer.alloc(2 * blockBytes)]);
 }
 
-function header({ path, mode, data, link: target }: Entry, date: Date): Buffer {
+function header({ path, mode, data, link: target, isHardLink }: Entry, date: Date): Buffer {
+  const linkType = isHardLink ? "Link" : "SymbolicLink";
   const isDir = data === undefined && target === undefined;
   const block = new Header({
     path: `${path}${isDir ? "/" : ""}`,
-    type: isDir ? "Directory" : target === undefined ? "File" : "SymbolicLink",
+    type: isDir ? "Directory" : target === undefined ? "File" : linkType,
     mode,
     uid: 0,
     gid: 0,

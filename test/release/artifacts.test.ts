@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import {
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -11,14 +12,16 @@ import {
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { describe, it } from "node:test";
+import { extract } from "tar";
 import packageJson from "../../package.json" with { type: "json" };
 import { writeTarGz } from "../../scripts/release/archive.ts";
 import { copyDocumentation, shippedDirs } from "../../scripts/release/documentation.ts";
 import { notesOf } from "../../scripts/release/finish.ts";
+import { binaryLayer, binaryLinks } from "../../scripts/release/image.ts";
 import { nativeBuild } from "../../scripts/release/native.ts";
 import { releaseNotes } from "../../scripts/release/notes.ts";
 import { sha256 } from "../../scripts/release/sums.ts";
-import { readTar } from "../../scripts/release/tar.ts";
+import { file, readTar, writeTar } from "../../scripts/release/tar.ts";
 import { archivesOf, chosenTargets } from "../../scripts/release/targets.ts";
 import { linksWithoutFile } from "../framework/markdown-links.ts";
 import { repository } from "../framework/paths.ts";
@@ -117,4 +120,19 @@ describe("a release", () => {
       "| `darwin-arm64` | JIT |",
     ]);
   });
+});
+
+it("the image has the binary under each name, so that one name can be copied out", () => {
+  const dir = mkdtempSync(join(tmpdir(), "etclite-layer-"));
+  try {
+    const names = ["etcd", "LICENSE", "THIRD-PARTY-LICENSES.txt", "sbom.cdx.json"];
+    const layer = binaryLayer(new Map(names.map((name) => [name, file(name, name, 0o755)])));
+    writeFileSync(join(dir, "layer.tar"), writeTar(layer, new Date(0)));
+    extract({ file: join(dir, "layer.tar"), cwd: dir, sync: true, strict: true });
+
+    const inodeOf = (name: string) => lstatSync(join(dir, "usr/local/bin", name)).ino;
+    for (const name of binaryLinks) assert.equal(inodeOf(name), inodeOf("etcd"), name);
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
 });

@@ -44,7 +44,10 @@ describe("the Dockerfile", () => {
   });
 
   it("creates the links and the data directories of the release image", () => {
-    assert.deepEqual(/for name in (.*?); do ln -s etcd /.exec(dockerfile)?.[1]?.split(" "), binaryLinks);
+    assert.deepEqual(
+      /for name in (.*?); do ln usr\/local\/bin\/etcd /.exec(dockerfile)?.[1]?.split(" "),
+      binaryLinks,
+    );
     assert.deepEqual(/install -d -m 1777 (.*)/.exec(dockerfile)?.[1]?.split(" "), dataDirs);
   });
 });
