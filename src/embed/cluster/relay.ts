@@ -36,7 +36,7 @@ export class Relay {
     this.#server = server;
     return new Promise((resolve, reject) => {
       server.on("error", reject);
-      server.listen(port, host, () => resolve((server.address() as AddressInfo).port));
+      server.listen({ port, host, exclusive: true }, () => resolve((server.address() as AddressInfo).port));
     });
   }
 

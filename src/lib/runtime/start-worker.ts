@@ -40,7 +40,13 @@ function urlOf(path: WorkerPath): URL {
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }
 
+/**
+ * @throws Error on Deno if NODE_UNIQUE_ID is set, because the thread would crash with an unrelated message.
+ */
 export function startWorker(path: WorkerPath, workerData: unknown): Worker {
+  if ("deno" in process.versions && process.env["NODE_UNIQUE_ID"]) {
+    throw new Error("Deno cannot start a thread while NODE_UNIQUE_ID is set: unset that variable");
+  }
   return new (workerThreads().Worker)(urlOf(path), { workerData });
 }
 

@@ -86,7 +86,8 @@ function listen(server: Server, options: BindOptions): Promise<void> {
     };
     server.once("error", onError);
     server.once("listening", onListening);
-    server.listen(options);
+    // Otherwise, a process that has inherited NODE_UNIQUE_ID waits for a cluster primary to bind for it.
+    server.listen({ ...options, exclusive: true });
   });
 }
 

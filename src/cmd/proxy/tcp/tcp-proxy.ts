@@ -44,7 +44,7 @@ export class TcpProxy {
     try {
       await new Promise<void>((resolve, reject) => {
         proxy.#server.once("error", reject);
-        proxy.#server.listen(port, host, resolve);
+        proxy.#server.listen({ port, host, exclusive: true }, resolve);
       });
     } catch (error) {
       clearInterval(proxy.#monitor);
