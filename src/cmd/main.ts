@@ -1,10 +1,11 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
-import { writeSync } from "node:fs";
 import { stackOf } from "../lib/caught.ts";
-import { exitOnSignalsAsProcessOne } from "../lib/runtime/fatal-signals.ts";
+import { exitOnSignalsAsProcessOne, resetFatalSignals } from "../lib/runtime/fatal-signals.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/harmless-signals.ts";
+import { recordInheritedFds } from "../lib/runtime/inherited-fds.ts";
 import { restartWithinReservationLimit } from "../lib/runtime/reservation-limit.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
+import { exitProcess, keepOutputsBlocking, writeAll } from "../lib/runtime/stdio.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
@@ -13,10 +14,10 @@ const hasSecretArgument = process.argv.some((arg) => withoutSecrets(arg) !== arg
 
 const output = {
   out: (text: string): void => {
-    writeSync(1, hasSecretArgument ? withoutSecrets(text) : text);
+    writeAll(1, hasSecretArgument ? withoutSecrets(text) : text);
   },
   err: (text: string): void => {
-    writeSync(2, withoutSecrets(text));
+    writeAll(2, withoutSecrets(text));
   },
 };
 
@@ -26,6 +27,8 @@ if (versionError !== undefined) {
   process.exit(1);
 }
 
+keepOutputsBlocking();
+resetFatalSignals();
 exitOnSignalsAsProcessOne();
 void ignoreHarmlessSignals();
 const argv = process.argv.slice(2);
@@ -39,6 +42,8 @@ async function start(argList: readonly string[]): Promise<number> {
   const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
   // A restart would corrupt arguments that are not UTF-8, which etcdctl accepts.
   if (name !== "ctl") restartWithinReservationLimit();
+
+  if (name === "ctl" || name === "run") recordInheritedFds();
 
   switch (name) {
     case "server":
@@ -101,7 +106,7 @@ async function startServer(args: readonly string[], isNamed: boolean): Promise<n
   const wantsVersion = args.length === 1 && (args[0] === "--version" || args[0] === "-version");
   if (wantsVersion) {
     const { versionText } = await import("../embed/version.ts");
-    writeSync(1, versionText());
+    writeAll(1, versionText());
     return 0;
   }
 
@@ -116,10 +121,7 @@ async function startServer(args: readonly string[], isNamed: boolean): Promise<n
   return runServer(args, !isNamed);
 }
 
-start(isLaunched ? argv.slice(1) : argv).then(
-  (status) => process.exit(status),
-  (error: unknown) => {
-    output.err(`${stackOf(error)}\n`);
-    process.exit(2);
-  },
-);
+start(isLaunched ? argv.slice(1) : argv).then(exitProcess, (error: unknown) => {
+  output.err(`${stackOf(error)}\n`);
+  exitProcess(2);
+});

@@ -1,6 +1,6 @@
 /** Entry point of the server: loads the configuration, opens the server log and starts serving. */
 
-import { readFileSync, writeSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import {
   type Config,
@@ -18,6 +18,7 @@ import { describeAccessError } from "../lib/runtime/access-error.ts";
 import { defaultHost } from "../lib/runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../lib/runtime/log-output.ts";
 import { reservationLimit } from "../lib/runtime/reservation-limit.ts";
+import { writeAll } from "../lib/runtime/stdio.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { openSystemdService } from "../lib/runtime/systemd-service.ts";
 import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
@@ -42,19 +43,19 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
   switch (loaded.kind) {
     case "version": {
       const { versionText } = await import("../embed/version.ts");
-      writeSync(1, versionText());
+      writeAll(1, versionText());
       return 0;
     }
     case "help": {
       const { helpText, usage } = await import("../config/help.ts");
-      writeSync(2, `${usage}\n`);
-      writeSync(1, `\n${helpText()}`);
+      writeAll(2, `${usage}\n`);
+      writeAll(1, `\n${helpText()}`);
       return 0;
     }
     case "usage": {
       const { usage } = await import("../config/help.ts");
       const advice = loaded.advice === undefined ? "" : `${loaded.advice}\n`;
-      writeSync(2, withoutSecrets(`${loaded.message}\n${advice}${usage}\n`));
+      writeAll(2, withoutSecrets(`${loaded.message}\n${advice}${usage}\n`));
       return 2;
     }
     case "invalid":

@@ -1,5 +1,6 @@
 /** Go's messages for OS error codes, which etcd operators search logs for. */
 const messages: Readonly<Record<string, string>> = {
+  E2BIG: "argument list too long",
   EACCES: "permission denied",
   EADDRINUSE: "address already in use",
   EADDRNOTAVAIL: "cannot assign requested address",
@@ -10,10 +11,12 @@ const messages: Readonly<Record<string, string>> = {
   EMFILE: "too many open files",
   ENAMETOOLONG: "file name too long",
   ENOENT: "no such file or directory",
+  ENOEXEC: "exec format error",
   ENOSPC: "no space left on device",
   ENOTDIR: "not a directory",
   EPERM: "operation not permitted",
   EROFS: "read-only file system",
+  ETXTBSY: "text file busy",
 };
 
 /** Returns Go's message for the error's `code`, or undefined if the code is unknown. */

@@ -71,6 +71,13 @@ const textClassifiers: readonly string[] = [
   "src/cmd/etcdctl/connection-hints.ts",
 ];
 
+/** Files that use the runtime's standard streams where a descriptor is not enough. */
+const terminalUsers: readonly string[] = [
+  "src/lib/runtime/stdio.ts",
+  "src/cmd/etcdctl/io.ts",
+  "src/cmd/dev/terminal.ts",
+];
+
 const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
@@ -98,6 +105,12 @@ const bans: readonly Ban[] = [
     // The client and the embedded server run in applications, which have no such logger.
     where: (source) =>
       product(source) && !["src/client/api/hooks.ts", "src/embed/callback-logger.ts"].includes(source.path),
+    in: "code",
+  },
+  {
+    pattern: /\bprocess\.std(?:in|out|err)\b/,
+    reason: "the stream can make a shared pipe non-blocking; use lib/runtime/stdio.ts and isatty",
+    where: (source) => product(source) && !terminalUsers.includes(source.path),
     in: "code",
   },
   { pattern: /^[ \t]*export default\b/m, reason: "use named exports", where: handwritten, in: "code" },

@@ -2,10 +2,10 @@
  * Runs a child command as if by `exec`: it inherits the terminal, receives forwarded signals, and determines
  * the exit status.
  */
-import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import { isatty } from "node:tty";
 import { fatalSignals } from "../../lib/runtime/fatal-signals.ts";
+import { type Child, startChild } from "../../lib/runtime/start-child.ts";
 
 /** A command that could not be started. */
 export class CommandError extends Error {
@@ -42,16 +42,19 @@ export class SignalRelay {
 
   to(receive: ((signal: NodeJS.Signals) => void) | undefined): void {
     this.#receive = receive;
+    // The signal arrived while the command was starting.
+    if (this.early !== undefined) receive?.(this.early);
   }
 }
 
-function start(command: string, args: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
-  if (process.platform !== "win32") return spawn(command, args, { stdio: "inherit", env });
+function start(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<Child> {
+  const options = { env, stdin: "inherit" } as const;
+  const bytes = argv.map((arg) => Buffer.from(arg));
+  if (process.platform !== "win32") return startChild(bytes, options);
+
   // On Windows, npm and similar tools are scripts that need a shell.
-  const quoted = [command, ...args].map((arg) =>
-    /^[\w./:\\=@-]+$/.test(arg) ? arg : `"${arg.replaceAll('"', '""')}"`,
-  );
-  return spawn(quoted.join(" "), { stdio: "inherit", env, shell: true });
+  const quoted = argv.map((arg) => (/^[\w./:\\=@-]+$/.test(arg) ? arg : `"${arg.replaceAll('"', '""')}"`));
+  return startChild([Buffer.from(quoted.join(" "))], { ...options, shell: true });
 }
 
 /**
@@ -71,25 +74,23 @@ function sendSignal(pid: number, signal: NodeJS.Signals): void {
  * Runs the command and resolves to the exit status that a shell would report.
  * @throws CommandError if the command cannot be started.
  */
-export function spawnCommand(
-  [command = "", ...args]: readonly string[],
+export async function spawnCommand(
+  argv: readonly string[],
   env: NodeJS.ProcessEnv,
   signals: SignalRelay,
 ): Promise<number> {
-  // A terminal sends SIGINT to the entire foreground process group, so the command has already received it.
-  const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
-  return new Promise((resolve, reject) => {
-    const child = start(command, args, env);
-    signals.to((signal) => {
-      if (child.pid !== undefined && (signal !== "SIGINT" || !hasTerminal)) sendSignal(child.pid, signal);
-    });
-    child.once("error", (error: NodeJS.ErrnoException) => {
-      signals.to(undefined);
-      reject(new CommandError(command, error.code));
-    });
-    child.once("exit", (status, signal) => {
-      signals.to(undefined);
-      resolve(signal === null ? (status ?? 0) : statusOfSignal(signal));
-    });
+  const child = await start(argv, env).catch((error: NodeJS.ErrnoException) => {
+    throw new CommandError(argv[0]!, error.code);
   });
+
+  // A terminal sends these to the entire foreground process group, so the command has already received them.
+  const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
+  signals.to((signal) => {
+    const isFromTerminal = hasTerminal && (signal === "SIGINT" || signal === "SIGQUIT");
+    if (!isFromTerminal) sendSignal(child.pid, signal);
+  });
+
+  const exit = await child.exited;
+  signals.to(undefined);
+  return "signal" in exit ? 128 + exit.signal : exit.status;
 }

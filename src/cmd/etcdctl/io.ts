@@ -1,7 +1,11 @@
 /** A command's input, output and environment. */
 
-import { writeSync } from "node:fs";
+import { isatty } from "node:tty";
+import { errnoMessage } from "../../lib/errno-message.ts";
+import { cleanUpAtEnd } from "../../lib/runtime/fatal-signals.ts";
+import { readInput, writeAll } from "../../lib/runtime/stdio.ts";
 import { withoutSecrets } from "../../lib/without-secrets.ts";
+import { Exit, ExitCode } from "./exit.ts";
 import { bytesOf, wordOf } from "./words.ts";
 
 export interface CtlIo {
@@ -9,9 +13,9 @@ export interface CtlIo {
   err(text: string): void;
   /**
    * Reads a line from stdin without its newline, including an unterminated last line. Returns undefined at
-   * EOF.
+   * EOF. It may consume input after the line, unless `isExact` leaves that to the next process.
    */
-  readLine(): Promise<InputLine | undefined>;
+  readLine(options?: { readonly isExact: boolean }): Promise<InputLine | undefined>;
   /** Reads the rest of stdin. */
   readAll(): Promise<Uint8Array>;
   /** Prompts for input without echoing it. */
@@ -36,18 +40,20 @@ interface InputLine {
   readonly isComplete: boolean;
 }
 
-/** Returns the I/O of the current process. */
+/**
+ * Returns the I/O of the current process. It uses the runtime's streams only for a terminal; see stdio.ts.
+ */
 export function processIo(): CtlIo {
   const input = new InputReader();
   return {
-    out: (data) => writeAll(1, data),
-    err: (text) => writeAll(2, withoutSecrets(text)),
-    readLine: () => input.line(),
+    out: (data) => writeAll(1, typeof data === "string" ? bytesOf(data) : data),
+    err: (text) => writeAll(2, bytesOf(withoutSecrets(text))),
+    readLine: (options) => input.line(options?.isExact ? 1 : lineChunkBytes),
     readAll: () => input.all(),
-    promptSecret: (prompt) => (process.stdin.isTTY ? promptSecret(prompt) : promptFromPipe(prompt, input)),
+    promptSecret: (prompt) => promptSecret(prompt, input),
     env: process.env,
-    isTerminal: process.stderr.isTTY === true,
-    screen: process.stdout.isTTY ? terminalScreen : undefined,
+    isTerminal: isatty(2),
+    screen: isatty(1) ? terminalScreen : undefined,
   };
 }
 
@@ -56,15 +62,16 @@ const terminalScreen: Screen = {
     return process.stdout.columns;
   },
   onKey(callback) {
+    if (!isatty(0)) return () => {};
+
     const { stdin } = process;
-    if (!stdin.isTTY) return () => {};
     const onData = (bytes: Buffer): void => {
       for (const key of bytes.toString("latin1")) callback(key);
     };
-    stdin.setRawMode(true);
+    const restore = enterRawMode();
     stdin.on("data", onData);
     return () => {
-      stdin.setRawMode(false);
+      restore();
       stdin.removeListener("data", onData);
       stdin.pause();
     };
@@ -72,40 +79,35 @@ const terminalScreen: Screen = {
 };
 
 /**
- * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE or any other write error.
+ * Turns off the terminal's echo and line editing, until the returned function is called or the process ends.
  */
-function writeAll(fd: number, data: string | Uint8Array): void {
-  const bytes = typeof data === "string" ? bytesOf(data) : data;
-  for (let at = 0; at < bytes.length; ) {
-    try {
-      at += writeSync(fd, bytes, at);
-    } catch (error) {
-      const { code } = error as { code?: string };
-      if (code === "EPIPE") process.exit(141);
-      if (code !== "EAGAIN") {
-        if (fd === 1) writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
-        process.exit(1);
-      }
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
-    }
-  }
+function enterRawMode(): () => void {
+  // A terminal that has hung up has no mode to restore.
+  const restore = cleanUpAtEnd(() => isatty(0) && process.stdin.setRawMode(false));
+  process.stdin.setRawMode(true);
+  return restore;
 }
+
+/** The buffer size of Go's bufio, with which etcdctl reads lines. */
+const lineChunkBytes = 4096;
+const chunkBytesMax = 64 * 1024;
 
 class InputReader {
   #rest = Buffer.alloc(0);
   #isOver = false;
-  #chunks: AsyncIterator<Buffer> | undefined;
 
-  async #more(): Promise<boolean> {
+  async #more(bytesMax: number): Promise<boolean> {
     if (this.#isOver) return false;
-    this.#chunks ??= process.stdin[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
-    const { done, value } = await this.#chunks.next();
-    if (done) this.#isOver = true;
-    else this.#rest = Buffer.concat([this.#rest, value]);
-    return !done;
+
+    const chunk = await readInput(bytesMax).catch((error: Error) => {
+      throw new Exit(ExitCode.invalidInput, `read /dev/stdin: ${errnoMessage(error)}`);
+    });
+    this.#rest = Buffer.concat([this.#rest, chunk]);
+    this.#isOver = chunk.length === 0;
+    return !this.#isOver;
   }
 
-  async line(): Promise<InputLine | undefined> {
+  async line(chunkBytes: number): Promise<InputLine | undefined> {
     for (;;) {
       const end = this.#rest.indexOf(10);
       if (end >= 0) {
@@ -113,7 +115,7 @@ class InputReader {
         this.#rest = this.#rest.subarray(end + 1);
         return { text, isComplete: true };
       }
-      if (await this.#more()) continue;
+      if (await this.#more(chunkBytes)) continue;
       if (this.#rest.length === 0) return undefined;
       const text = wordOf(this.#rest);
       this.#rest = Buffer.alloc(0);
@@ -122,63 +124,37 @@ class InputReader {
   }
 
   async all(): Promise<Uint8Array> {
-    while (await this.#more());
+    while (await this.#more(chunkBytesMax));
     return this.#rest;
+  }
+}
+
+/** Reads byte by byte, because what follows the secret belongs to the next prompt or process. */
+async function promptSecret(prompt: string, input: InputReader): Promise<string> {
+  const restore = isatty(0) ? enterRawMode() : undefined;
+  writeAll(1, bytesOf(prompt));
+  try {
+    return restore === undefined ? ((await input.line(1))?.text ?? "") : await readTypedLine();
+  } finally {
+    restore?.();
+    writeAll(1, "\n");
   }
 }
 
 const backspace = [8, 127];
 const controlC = 3;
-/** Line feed, carriage return, Ctrl+D and Ctrl+C. */
-const endsInput = [10, 13, 4, controlC];
+/** Line feed, carriage return and Ctrl+D. */
+const endsInput = [10, 13, 4];
 
-/** Reads the secret from stdin when that is not a terminal. */
-async function promptFromPipe(prompt: string, input: InputReader): Promise<string> {
-  writeAll(1, prompt);
-  const line = await input.line();
-  writeAll(1, "\n");
-  return line?.text ?? "";
-}
+/** In raw mode, the terminal handles neither backspace nor Ctrl+C. */
+async function readTypedLine(): Promise<string> {
+  const typed: number[] = [];
+  for (;;) {
+    const [key] = await readInput(1);
+    if (key === undefined || key === controlC) throw new Error("interrupted");
+    if (endsInput.includes(key)) return wordOf(Buffer.from(typed));
 
-/** In raw mode, the terminal does not handle backspace. */
-function editLine(line: number[], keys: Uint8Array): void {
-  for (const byte of keys) {
-    if (backspace.includes(byte)) line.pop();
-    else line.push(byte);
+    if (backspace.includes(key)) typed.pop();
+    else typed.push(key);
   }
-}
-
-function promptSecret(prompt: string): Promise<string> {
-  const { stdin } = process;
-  writeAll(1, prompt);
-  return new Promise((resolve, reject) => {
-    const typed: number[] = [];
-    const end = (): void => {
-      stdin.setRawMode(false);
-      stdin.pause();
-      stdin.removeListener("data", onData);
-      writeAll(1, "\n");
-    };
-
-    const onData = (chunk: Buffer): void => {
-      const endAt = chunk.findIndex((byte) => endsInput.includes(byte));
-      editLine(typed, endAt < 0 ? chunk : chunk.subarray(0, endAt));
-      if (endAt < 0) return;
-
-      end();
-      if (chunk[endAt] === controlC) {
-        reject(new Error("interrupted"));
-        return;
-      }
-
-      // What was typed ahead belongs to the next prompt.
-      const rest = chunk.subarray(endAt + 1);
-      if (rest.length > 0) stdin.unshift(rest);
-      resolve(wordOf(Buffer.from(typed)));
-    };
-
-    stdin.setRawMode(true);
-    stdin.on("data", onData);
-    stdin.resume();
-  });
 }

@@ -130,7 +130,7 @@ export async function putRequest({ flags, args }: ParsedArgs, io: CtlIo): Promis
   }
   let value: Uint8Array | undefined;
   if (!ignore_value) {
-    value = arg === undefined ? await io.readAll() : bytesOf(arg);
+    value = arg === undefined ? await io.readAll().catch(() => badArguments(needs)) : bytesOf(arg);
     if (arg === undefined && value.length === 0) badArguments(needs);
   }
   return {

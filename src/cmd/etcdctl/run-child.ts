@@ -1,5 +1,8 @@
 /** Runs a child process that inherits stdout and stderr and has no stdin. */
-import { spawn } from "node:child_process";
+import { constants } from "node:os";
+import { errnoMessage } from "../../lib/errno-message.ts";
+import { type Child, startChild } from "../../lib/runtime/start-child.ts";
+import { bytesOf } from "./words.ts";
 
 export interface ChildEnd {
   readonly status: number;
@@ -7,30 +10,48 @@ export interface ChildEnd {
   readonly problem: string | undefined;
 }
 
-export function runChild(
-  [command = "", ...args]: readonly string[],
+const { signals } = constants;
+/** Go's descriptions. */
+const signalDescriptions = new Map([
+  [signals.SIGHUP, "hangup"],
+  [signals.SIGINT, "interrupt"],
+  [signals.SIGQUIT, "quit"],
+  [signals.SIGILL, "illegal instruction"],
+  [signals.SIGABRT, "aborted"],
+  [signals.SIGBUS, "bus error"],
+  [signals.SIGFPE, "floating point exception"],
+  [signals.SIGKILL, "killed"],
+  [signals.SIGUSR1, "user defined signal 1"],
+  [signals.SIGSEGV, "segmentation fault"],
+  [signals.SIGUSR2, "user defined signal 2"],
+  [signals.SIGPIPE, "broken pipe"],
+  [signals.SIGALRM, "alarm clock"],
+  [signals.SIGTERM, "terminated"],
+]);
+
+export async function runChild(
+  argv: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
 ): Promise<ChildEnd> {
-  return new Promise((resolve) => {
-    const child = spawn(command, args, { env, stdio: ["ignore", "inherit", "inherit"] });
-    child.once("error", (error) => {
-      const isMissing = (error as { code?: string }).code === "ENOENT";
-      const what = command.includes("/")
-        ? `fork/exec ${command}: no such file or directory`
-        : `exec: "${command}": executable file not found in $PATH`;
-      resolve({ status: 1, problem: isMissing ? what : error.message });
-    });
-    child.once("exit", (code, signal) => {
-      if (signal !== null) resolve({ status: 255, problem: `signal: ${signalName(signal)}` });
-      else resolve({ status: code ?? 0, problem: code === 0 ? undefined : `exit status ${code}` });
-    });
-  });
+  let child: Child;
+  try {
+    child = await startChild(argv.map(bytesOf), { env, stdin: "ignore" });
+  } catch (error) {
+    return { status: 1, problem: describeStartError(argv[0]!, error as NodeJS.ErrnoException) };
+  }
+
+  const exit = await child.exited;
+  if ("signal" in exit) {
+    const description = signalDescriptions.get(exit.signal) ?? `signal ${exit.signal}`;
+    return { status: 255, problem: `signal: ${description}` };
+  }
+  return { status: exit.status, problem: exit.status === 0 ? undefined : `exit status ${exit.status}` };
 }
 
-const names: Readonly<Record<string, string>> = {
-  SIGINT: "interrupt",
-  SIGKILL: "killed",
-  SIGTERM: "terminated",
-  SIGHUP: "hangup",
-};
-const signalName = (signal: string): string => names[signal] ?? signal.toLowerCase();
+function describeStartError(command: string, error: NodeJS.ErrnoException): string {
+  if (command === "") return "exec: no command";
+
+  const isNotInPath = !command.includes("/") && (error.code === "ENOENT" || error.code === "EACCES");
+  if (isNotInPath) return `exec: "${command}": executable file not found in $PATH`;
+  return `fork/exec ${command}: ${errnoMessage(error)}`;
+}

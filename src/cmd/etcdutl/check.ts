@@ -1,5 +1,6 @@
 /** `etclite utl check`: verifies a data directory without modifying it, and reports its problems and what a start would do. */
 
+import { isatty } from "node:tty";
 import type { Config } from "../../config/config.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
@@ -29,7 +30,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
       },
     );
     try {
-      const bar = progressBar({ isTerminal: process.stderr.isTTY === true, err: output.err }, "checking");
+      const bar = progressBar({ isTerminal: isatty(2), err: output.err }, "checking");
       const { report, database } = await inspectDir(locked, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());

@@ -1,13 +1,12 @@
 /** What the commands read: secrets on standard input. */
+import { isatty } from "node:tty";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 import { processIo } from "../etcdctl/io.ts";
 import { decodeJoinToken, isPartialJoinToken } from "./join-token.ts";
 
 async function readHidden(what: string): Promise<string> {
   const io = processIo();
-  return process.stdin.isTTY
-    ? io.promptSecret(`${what} (not shown): `)
-    : Buffer.from(await io.readAll()).toString();
+  return isatty(0) ? io.promptSecret(`${what} (not shown): `) : Buffer.from(await io.readAll()).toString();
 }
 
 /** @throws Error if standard input has no valid token. */
@@ -17,7 +16,7 @@ export async function readToken(): Promise<ClusterSetup> {
 
 export async function readTokenText(): Promise<string> {
   let token = await readHidden("Join token");
-  if (!process.stdin.isTTY) return token;
+  if (!isatty(0)) return token;
 
   // A token that was copied from a terminal or a message may have line breaks.
   while (isPartialJoinToken(token)) {

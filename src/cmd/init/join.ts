@@ -1,6 +1,7 @@
 /** `etclite join` and `etclite utl join-token`. */
 
 import { existsSync } from "node:fs";
+import { isatty } from "node:tty";
 import { isLoopback } from "../../lib/loopback.ts";
 import {
   type ClusterSetup,
@@ -73,7 +74,7 @@ export const joinToken = (call: CommandCall): Promise<void> => printToken(call);
 /** Undefined only if a configured host changes its address. */
 async function readOptionalToken(call: CommandCall): Promise<ClusterSetup | undefined> {
   const isMove = call.flags.string("address") !== "" && existsSync(configFileOf(call));
-  if (isMove && process.stdin.isTTY) return undefined;
+  if (isMove && isatty(0)) return undefined;
 
   const text = await readTokenText();
   return isMove && text.trim() === "" ? undefined : decodeJoinToken(text);

@@ -5,22 +5,19 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { access, constants } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fatalSignals } from "./fatal-signals.ts";
+import { cleanUpAtEnd } from "./fatal-signals.ts";
 import { fileSystemOf } from "./file-system.ts";
 
-/** Runs `body` in a new private directory whose path starts with `prefix`. It is removed afterwards, and when a signal ends the process. */
+/**
+ * Runs `body` in a new private directory whose path starts with `prefix`. It is removed afterwards, and when
+ * the process ends.
+ */
 export async function withTemporaryDir<T>(prefix: string, body: (dir: string) => Promise<T>): Promise<T> {
   // The handlers come first, so that no signal finds the directory without them.
   let dir: string | undefined;
-  const remove = () => {
+  const remove = cleanUpAtEnd(() => {
     if (dir !== undefined) rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
-    for (const signal of fatalSignals) process.off(signal, interrupt);
-  };
-  const interrupt = (signal: NodeJS.Signals) => {
-    remove();
-    process.kill(process.pid, signal);
-  };
-  for (const signal of fatalSignals) process.on(signal, interrupt);
+  });
 
   try {
     dir = mkdtempSync(prefix);

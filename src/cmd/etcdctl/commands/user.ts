@@ -17,7 +17,7 @@ function onlyName({ args }: CtlCall, command: string): string {
 /** Prompts twice for a password or, if not interactive, reads the first word of stdin. */
 async function promptPassword({ flags, io }: CtlCall, name: string): Promise<string> {
   if (!flags.bool("interactive")) {
-    const line = await io.readLine();
+    const line = await io.readLine({ isExact: true });
     return line?.text.trim().split(/\s+/)[0] ?? "";
   }
   const readPassword = (prompt: string): Promise<string> =>

@@ -1,5 +1,6 @@
 /** `etclite utl import-kine`: converts kine's database to an etcd snapshot file. */
 
+import { isatty } from "node:tty";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
 import type { CommandCall, CommandOutput } from "../../flags/command.ts";
@@ -44,7 +45,7 @@ async function sourceOf(endpoint: string, passwordFile: string, output: CommandO
  */
 export async function importKine(source: KineSource, to: string, output: CommandOutput): Promise<void> {
   const logger = loggerTo(output);
-  const isTerminal = process.stderr.isTTY === true;
+  const isTerminal = isatty(2);
   const bar = progressBar({ isTerminal, err: output.err }, "import-kine:");
   await source(async (database) => {
     const summary = await readSummary(database);
