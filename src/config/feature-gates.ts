@@ -34,7 +34,7 @@ const gateTable = {
   LeaseCheckpoint: {
     default: false,
     stage: "ALPHA",
-    help: "Replicate the remaining TTLs of leases even if some members run etcd. Set it on all members or none.",
+    help: "Replicate the remaining TTLs of leases every five minutes. Set it on all members or none.",
   },
   LeaseCheckpointPersist: {
     default: false,

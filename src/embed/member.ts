@@ -115,7 +115,7 @@ export interface RunningMember extends RecoveringMember {
   readonly problems: Problems;
   /** Returns the error of `failed`, if there has been one. */
   failure(): Error | undefined;
-  /** Like `stop`, but without a leadership transfer, a lease checkpoint or a grace period. */
+  /** Like `stop`, but without a leadership transfer or a grace period. */
   abort(): Promise<void>;
 }
 

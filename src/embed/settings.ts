@@ -1,8 +1,10 @@
 /** Derives the server's settings from the configuration. */
+
 import type { Config } from "../config/config.ts";
 import { type MemoryBudget, memoryBudget } from "../config/memory-budget.ts";
 import { systemMemory } from "../lib/runtime/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
+import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 
 const MiB = 1024 * 1024;
 
@@ -39,7 +41,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,
-    etcdUsesCheckpoints: config.featureGates.LeaseCheckpoint,
+    leaseCheckpointMs: config.featureGates.LeaseCheckpoint ? leaseCheckpointMs : undefined,
     prioritizesRevokes: config.featureGates.PriorityRequest,
     warningApplyDurationMs: config.warningApplyDurationMs,
     corruption: {

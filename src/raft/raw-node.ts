@@ -12,7 +12,6 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup, suspectLeader } from "./election.ts";
-import type { EtcdPresence } from "./etcd-presence.ts";
 import { fenceContext } from "./fence.ts";
 import { contradictsCommitted } from "./follower/append.ts";
 import { receivingFromLeader } from "./follower/follower.ts";
@@ -78,10 +77,6 @@ export class RawNode {
   /** Whether the current leader supports fenced proposals (fence.ts). */
   get canFence(): boolean {
     return this.raft.role === "leader" || this.raft.etcdPresence === "none";
-  }
-  /** @see Raft.etcdPresence */
-  get etcdPresence(): EtcdPresence {
-    return this.raft.etcdPresence;
   }
   /** The voters that must respond before the recovery can continue. */
   get awaitedVoters(): MemberId[] {

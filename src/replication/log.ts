@@ -34,8 +34,6 @@ export interface ReplicatedLog {
   readonly stalledMs: number;
   /** Whether `verifyLeader` also waits while the log is stalled. Raft confirms a leader without its WAL. */
   readonly stallsBlockReads?: boolean;
-  /** On the leader, whether any member runs etcd. Elsewhere, whether the leader does. `possible` until they have shown it. */
-  readonly etcdPresence: "none" | "possible" | "seen";
   /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
   /** The other members to which this one has a connection. Undefined if it needs none. */

@@ -223,7 +223,8 @@ describe("leases on a single member", () => {
   /** Returns a server with a lease of 20 s on the key "a", 12 s after its grant. Its WAL has just stalled. */
   async function stalledWithLease() {
     const heldWal = new HeldWal();
-    const test = await startTestServer({ openWal: heldWal.open });
+    const settings = { ...testSettings, leaseCheckpointMs: 10_000 };
+    const test = await startTestServer({ openWal: heldWal.open, settings });
     await test.grant(7n, 20);
     await test.put("a", "1", 7n as LeaseId);
     // By then a checkpoint records that half of the TTL has passed, so a renewal needs a log write.

@@ -44,7 +44,7 @@ import { LeaseManager } from "./leases/lease-manager.ts";
 import { AbsentPeers, ServingPeers } from "./members/absence.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
-import { MemberMaintenance, releaseMsMax, stepDownMsMax } from "./members/member-maintenance.ts";
+import { MemberMaintenance } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
 import { publish } from "./members/publisher.ts";
@@ -61,6 +61,11 @@ import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
 import { TickTimers } from "./tick-timers.ts";
+
+/** How long a shutdown waits for each step that needs a peer. */
+const stepDownMsMax = 1_000;
+/** The same for releasing a witness, which takes a new connection over the uplink. */
+const releaseMsMax = 5_000;
 
 /** How long a member that cannot reach its leader delays the error "future revision". */
 const catchUpMsMax = 500;
@@ -184,7 +189,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       isServing: () => this.#isServing,
     });
     this.memberStates = new MemberStates({ ...shared, own: () => this.status.report() });
-    this.maintenance = new MemberMaintenance({ ...shared, leases: this.leases });
+    this.maintenance = new MemberMaintenance(shared);
     this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
     const warnAfterMs = settings.warningApplyDurationMs;
     this.readTimes = new ReadTimes({ ...shared, warnAfterMs, slowTraces: this.slowTraces });
@@ -265,13 +270,13 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   /**
    * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
-   * store. With `stepsDown` false, it neither checkpoints leases nor transfers leadership.
+   * store. With `stepsDown` false, it does not transfer leadership.
    */
   async stop({ stepsDown = true } = {}): Promise<void> {
     this.corruptionChecks.stop();
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
-      await waitAtMost(this.clock, stepDownMsMax, this.#stepDown());
+      await waitAtMost(this.clock, stepDownMsMax, this.log.transferLeadership());
       if (this.log.leave)
         await waitAtMost(this.clock, this.log.witness ? releaseMsMax : stepDownMsMax, this.log.leave());
     }
@@ -283,11 +288,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     await this.machine.stop({ flush: !this.#hasFailed });
     await this.log.close();
     await this.machine.close();
-  }
-
-  async #stepDown(): Promise<void> {
-    if (this.isLeader && !this.log.witness?.canRelease) await this.leases.checkpointAll();
-    await this.log.transferLeadership();
   }
 
   #stopRequests(): void {

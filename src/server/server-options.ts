@@ -37,8 +37,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
    * for overload.
    */
   readonly prioritizesRevokes?: boolean | undefined;
-  /** The LeaseCheckpoint feature gate. etcd members are assumed to have it too, and then reset a checkpoint at a renewal. */
-  readonly etcdUsesCheckpoints?: boolean | undefined;
+  /** The interval between checkpoints of a lease's remaining TTL. Undefined without the LeaseCheckpoint feature gate. */
+  readonly leaseCheckpointMs?: number | undefined;
   /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
   readonly isStoreCache?: boolean | undefined;
   /** Set with `--initial-cluster-state auto`. */

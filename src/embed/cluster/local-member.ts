@@ -219,7 +219,7 @@ export class LocalMember {
     for (const { relay } of this.#links) relay.update();
   }
 
-  /** Stops the server and closes the relays. With `isGraceful`, a leader first checkpoints its leases. */
+  /** Stops the server and closes the relays. With `isGraceful`, a leader first transfers the leadership. */
   async close(isGraceful: boolean): Promise<void> {
     try {
       if (isGraceful) {

@@ -228,10 +228,6 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.#loop.staleness.lagMs;
   }
 
-  get etcdPresence(): ReplicatedLog["etcdPresence"] {
-    return this.#options.node.etcdPresence;
-  }
-
   get stalledMs(): number {
     return this.#walStall.stalledMs(this.#options.clock.monotonicMs());
   }

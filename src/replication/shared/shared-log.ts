@@ -90,7 +90,6 @@ export interface SharedLogOptions
 
 export class SharedLog implements ReplicatedLog, EntrySource {
   readonly name = "the shared log";
-  readonly etcdPresence = "none";
   readonly reconfiguration: SharedMembers;
   readonly dependency: StoreMonitor;
   readonly sizeBytes = 0;

@@ -6,10 +6,9 @@
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
-import { messageOf } from "../../lib/caught.ts";
+import { encodeLeaseId } from "../../codec/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type LeaseId, noLease, noMember } from "../../lib/ids.ts";
+import { type LeaseId, noLease } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replication/log.ts";
@@ -33,23 +32,16 @@ const revocationsMax = 512;
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
-/** An election is frequent if this many earlier terms with a leader have started within the window. */
-const frequentTerms = 3;
-/** Covers all terms that are too short for a checkpoint. */
-const frequentWindowMs = 20 * 60_000;
 
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
   readonly clock: Clock;
-  readonly settings: Timing & Pick<EtcdServerSettings, "etcdUsesCheckpoints">;
+  readonly settings: Timing & Pick<EtcdServerSettings, "leaseCheckpointMs">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly log: Pick<
-    ReplicatedLog,
-    "verifyLeader" | "leader" | "term" | "stalledMs" | "stallsBlockReads" | "etcdPresence"
-  >;
+  readonly log: Pick<ReplicatedLog, "verifyLeader" | "stalledMs" | "stallsBlockReads">;
   readonly revocations: CommittedRevocations;
   readonly logger: Logger;
-  readonly proposer: Pick<Proposer, "propose" | "proposeHere">;
+  readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
   readonly scheduler: CooperativeScheduler;
   readonly random64: () => bigint;
@@ -72,9 +64,6 @@ export class LeaseManager {
   readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
   #nextPollMs = 0;
-  #tickedMs: number | undefined;
-  /** The latest terms that had a leader, the current one first. */
-  #terms: { readonly term: number; readonly startMs: number }[] = [];
   /** Renewals of expired leases. They complete when the lease has been revoked. */
   readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
   #revocationWaiterCount = 0;
@@ -84,8 +73,6 @@ export class LeaseManager {
   readonly #resets = new Map<LeaseId, CheckpointReset>();
   /** The resets for the next log entry. */
   #resetBatch: CheckpointReset[] = [];
-  #isResettingAll = false;
-  #nextResetAllMs = 0;
 
   constructor(options: LeaseManagerOptions) {
     this.#options = options;
@@ -111,11 +98,8 @@ export class LeaseManager {
   /** Call when this member is the leader and has applied all entries of earlier terms. */
   promote(): void {
     const { lessor, settings, scheduler, onFatal } = this.#options;
-    const nowMs = this.nowMs();
-    this.#recordTerm(nowMs);
-    const isFrequent = nowMs - (this.#terms[frequentTerms]?.startMs ?? -Infinity) < frequentWindowMs;
     scheduler.run(
-      lessor.promote(nowMs, electionTimeoutMs(settings), isFrequent),
+      lessor.promote(this.nowMs(), electionTimeoutMs(settings), settings.leaseCheckpointMs),
       () => {},
       onFatal,
       () => false,
@@ -139,14 +123,7 @@ export class LeaseManager {
   tick(): void {
     this.#clock.tick();
     const nowMs = this.nowMs();
-    const { lessor, log, revocations } = this.#options;
-    if (log.leader !== noMember) {
-      // etcd renews a lease without resetting its checkpoint.
-      if (log.etcdPresence === "none") lessor.servedMs += nowMs - (this.#tickedMs ?? nowMs);
-      this.#recordTerm(nowMs);
-      if (nowMs >= this.#nextResetAllMs && this.#mustResetAll) void this.#resetAll();
-    }
-    this.#tickedMs = nowMs;
+    const { lessor, revocations } = this.#options;
     if (!lessor.isPrimary) return;
 
     revocations.scan();
@@ -154,7 +131,7 @@ export class LeaseManager {
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#renewWaiting();
     this.#revokeExpired(nowMs);
-    if (this.#mayCheckpoint) this.#checkpoint(nowMs);
+    this.#checkpoint(nowMs);
   }
 
   /** Renews a lease, forwarding the request if this member is not the leader. */
@@ -193,66 +170,9 @@ export class LeaseManager {
     for (const done of waiters) done(undefined, 0);
   }
 
-  /** Prepares the checkpoints of all leases for the next leader. Resolves when the entries are applied or have failed. */
-  async checkpointAll(): Promise<void> {
-    if (this.#mustResetAll) await this.#resetAll();
-    if (!this.#mayCheckpoint) return;
-
-    const { lessor, clock } = this.#options;
-    const applied: Promise<void>[] = [];
-    for (const batch of lessor.finalCheckpoints(this.nowMs(), checkpointsPerEntry)) {
-      if (batch.length > 0) applied.push(this.#proposeCheckpoint(batch));
-      // There may be a million leases, and heartbeats must continue.
-      await new Promise<void>((resolve) => clock.nextIteration(resolve));
-    }
-    await Promise.all(applied);
-  }
-
   stop(): void {
     const error = errors.stopped();
     for (const { done } of this.#takeWaiters()) done(error, 0);
-  }
-
-  /** By default, etcd applies checkpoints but never resets them, so each of its renewals would grant only the checkpointed time. */
-  get #mayCheckpoint(): boolean {
-    const { log, settings } = this.#options;
-    if (settings.etcdUsesCheckpoints) return true;
-    return log.etcdPresence === "none" && !this.#isResettingAll;
-  }
-
-  get #mustResetAll(): boolean {
-    const { lessor, log, settings } = this.#options;
-    if (settings.etcdUsesCheckpoints || this.#isResettingAll) return false;
-    return lessor.hasCheckpoints && log.etcdPresence === "seen";
-  }
-
-  /**
-   * Resets the checkpoints from before an etcd member appeared. The followers of an etcd leader do so too: a reset can only
-   * lengthen a lease, so it may be forwarded. After a failure, a later tick starts again.
-   */
-  async #resetAll(): Promise<void> {
-    const { lessor, log, scheduler, proposer, auth, logger } = this.#options;
-    this.#isResettingAll = true;
-    try {
-      const ids = await scheduler.toPromise(lessor.listCheckpointed());
-      while (ids.length > 0 && log.etcdPresence === "seen") {
-        const checkpoints = ids.splice(-checkpointsPerEntry).map((id) => ({ id, remainingTtlSeconds: 0 }));
-        const request = { ...checkpointRequest(checkpoints), caller: auth.asRoot };
-        await new Promise<void>((resolve, reject) => {
-          proposer.propose(request, (error) => (error ? reject(error) : resolve()));
-        });
-      }
-    } catch (error) {
-      logger.warn("failed to reset lease checkpoints for an etcd member", { error: messageOf(error) });
-      this.#nextResetAllMs = this.nowMs() + pollIntervalMs;
-    }
-    this.#isResettingAll = false;
-  }
-
-  #recordTerm(startMs: number): void {
-    const { term } = this.#options.log;
-    if (term !== this.#terms[0]?.term)
-      this.#terms = [{ term, startMs }, ...this.#terms.slice(0, frequentTerms)];
   }
 
   #renew(id: LeaseId, done: KeepAliveDone): void {
@@ -403,18 +323,13 @@ export class LeaseManager {
   }
 
   #checkpoint(nowMs: number): void {
-    const { checkpoints, more } = this.#options.lessor.dueCheckpoints(nowMs, checkpointsPerEntry);
+    const { lessor, logger } = this.#options;
+    const { checkpoints, more } = lessor.dueCheckpoints(nowMs, checkpointsPerEntry);
     if (more) this.#nextPollMs = nowMs;
-    if (checkpoints.length > 0) void this.#proposeCheckpoint(checkpoints);
-  }
+    if (checkpoints.length === 0) return;
 
-  #proposeCheckpoint(checkpoints: LeaseCheckpoint[]): Promise<void> {
-    const { logger } = this.#options;
-    return new Promise((resolve) => {
-      this.#propose(checkpointRequest(checkpoints), (error) => {
-        if (error) logger.warn("failed to checkpoint leases", { error: error.message });
-        resolve();
-      });
+    this.#propose(checkpointRequest(checkpoints), (error) => {
+      if (error) logger.warn("failed to checkpoint leases", { error: error.message });
     });
   }
 

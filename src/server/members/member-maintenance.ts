@@ -8,20 +8,17 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
-import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { compaction } from "../../state/requests/kv/compaction.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { LeaseManager } from "../leases/lease-manager.ts";
 import type { MaintenanceTask, PeerQueries } from "../peers.ts";
 
 export interface MemberMaintenanceOptions {
   readonly machine: StateMachine;
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "transferLeadership">;
-  readonly leases: Pick<LeaseManager, "checkpointAll">;
   readonly peers: Pick<PeerQueries, "maintain">;
   readonly clock: Clock;
   readonly metrics: Pick<ServerMetrics, "backendSnapshotSeconds">;
@@ -30,11 +27,6 @@ export interface MemberMaintenanceOptions {
     proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void>;
   };
 }
-
-/** How long a shutdown or a leadership transfer waits for each step that needs a peer. */
-export const stepDownMsMax = 1_000;
-/** The same for releasing a witness, which takes a new connection over the uplink. */
-export const releaseMsMax = 5_000;
 
 export class MemberMaintenance {
   readonly #options: MemberMaintenanceOptions;
@@ -48,9 +40,7 @@ export class MemberMaintenance {
    * @throws EtcdError
    */
   async moveLeader(target: MemberId): Promise<void> {
-    const { log, leases, clock } = this.#options;
-    if (log.isLeader) await waitAtMost(clock, stepDownMsMax, leases.checkpointAll());
-    return log.transferLeadership(target);
+    return this.#options.log.transferLeadership(target);
   }
 
   /**

@@ -8,8 +8,6 @@ export interface Lease {
   readonly ttlSeconds: number;
   /** The remaining TTL from the last applied checkpoint; 0 means the full TTL. */
   remainingTtlSeconds: number;
-  /** `Lessor.servedMs` when this member applied or loaded that checkpoint. */
-  checkpointServedMs: number;
 
   // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
   // epoch.
@@ -30,7 +28,6 @@ export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds
     id,
     ttlSeconds,
     remainingTtlSeconds,
-    checkpointServedMs: 0,
     epoch: 0,
     deadlineMs: 0,
     expiry: undefined,

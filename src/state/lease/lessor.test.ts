@@ -8,9 +8,11 @@ import { Lessor, type LessorOptions, leaseBucket, maxLeaseTtlSeconds, minLeaseTt
 
 const id = (value: number | bigint) => BigInt(value) as LeaseId;
 
+const checkpointMs = 30_000;
+
 function leader(options: Partial<LessorOptions> = {}): Lessor {
   const lessor = new Lessor({ minTtlSeconds: 2, ...options });
-  finish(lessor.promote(0, 0));
+  finish(lessor.promote(0, 0, checkpointMs));
   return lessor;
 }
 
@@ -186,7 +188,7 @@ describe("incremental promotion", () => {
 });
 
 describe("checkpoints", () => {
-  it("are due after half of the remaining time, except in the last ten seconds", () => {
+  it("are due once per interval until the lease expires", () => {
     const lessor = granted(leader(), 80);
     const issued: [number, number][] = [];
     for (let nowMs = 0; nowMs < 80_000; nowMs += 500) {
@@ -195,25 +197,18 @@ describe("checkpoints", () => {
       lessor.checkpoint(checkpoints);
     }
     assert.deepEqual(issued, [
-      [40_000, 40],
+      [30_000, 50],
       [60_000, 20],
-      [70_000, 10],
     ]);
-    assert.deepEqual(granted(leader(), 10).dueCheckpoints(9999, 10).checkpoints, []);
-    assert.deepEqual(granted(leader({ checkpoints: false }), 1000).dueCheckpoints(9e5, 10).checkpoints, []);
   });
 
-  it("are due at least every five minutes", () => {
-    const lessor = granted(leader(), 3600);
-    assert.deepEqual(lessor.dueCheckpoints(299_999, 10).checkpoints, []);
-    assert.deepEqual(lessor.dueCheckpoints(300_000, 10).checkpoints, [
-      { id: id(1), remainingTtlSeconds: 3300 },
-    ]);
-    assert.deepEqual(lessor.dueCheckpoints(300_000, 10).checkpoints, []);
-    assert.equal(lessor.dueCheckpoints(600_500, 10).checkpoints.length, 1);
+  it("are never due unless the promotion gives an interval", () => {
+    const lessor = granted(new Lessor({ minTtlSeconds: 2 }), 3600);
+    finish(lessor.promote(0, 0));
+    assert.deepEqual(lessor.dueCheckpoints(3_000_000, 10).checkpoints, []);
   });
 
-  it("are never due for a lease that is renewed every third of its TTL", () => {
+  it("are never due for a lease that is renewed within the interval", () => {
     const lessor = granted(leader(), 60);
     for (let nowMs = 0; nowMs < 3_600_000; nowMs += 500) {
       if (nowMs % 20_000 === 0) {
@@ -260,18 +255,6 @@ describe("checkpoints", () => {
     assert.deepEqual(lessor.checkpoint([{ id: id(9), remainingTtlSeconds: 5 }]), []);
     lessor.revoke(id(1));
     assert.deepEqual(lessor.dueCheckpoints(50_000, 10).checkpoints, []);
-  });
-
-  it("are taken for all leases before a leader shuts down", () => {
-    const lessor = granted(leader(), 5, 100, 100);
-    lessor.renew(id(3), 4000);
-    const batches = [...lessor.finalCheckpoints(4000, 1)].filter((batch) => batch.length > 0);
-    assert.deepEqual(batches, [
-      [{ id: id(1), remainingTtlSeconds: 1 }],
-      [{ id: id(2), remainingTtlSeconds: 96 }],
-    ]);
-    lessor.demote();
-    assert.deepEqual([...lessor.finalCheckpoints(4000, 10)].flat(), []);
   });
 });
 

@@ -20,6 +20,8 @@ import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions }
 export const leaseBucket = "lease";
 /** The maximum lease TTL: about 285 years. */
 export const maxLeaseTtlSeconds = 9_000_000_000;
+/** The interval between checkpoints of a lease with the LeaseCheckpoint feature gate, as in etcd. */
+export const leaseCheckpointMs = 300_000;
 /** Leases processed between two yields. */
 const leasesPerStep = 1000;
 
@@ -65,23 +67,18 @@ export interface TimeToLive {
 }
 
 export class Lessor {
-  /** For how long this member has known a leader, so that leases could be renewed. The caller advances it. */
-  servedMs = 0;
   readonly #minTtlSeconds: number;
   readonly #primaryOptions: PrimaryOptions;
   readonly #leases = new Map<LeaseId, Lease>();
   #primary: Primary | undefined;
   /** The number of promotions so far. */
   #epoch = 0;
-  #checkpointedCount = 0;
 
   constructor(options: LessorOptions) {
     this.#minTtlSeconds = options.minTtlSeconds;
     this.#primaryOptions = {
       revokesPerSecond: options.revokesPerSecond ?? 1000,
       revokeRetryMs: options.revokeRetryMs ?? 7000,
-      checkpoints: options.checkpoints ?? true,
-      checkpointMaxMs: options.checkpointMaxMs ?? 300_000,
     };
   }
 
@@ -91,11 +88,6 @@ export class Lessor {
 
   get isPrimary(): boolean {
     return this.#primary !== undefined;
-  }
-
-  /** Whether `listCheckpointed` would return any lease. */
-  get hasCheckpoints(): boolean {
-    return this.#checkpointedCount > 0;
   }
 
   has(id: LeaseId): boolean {
@@ -149,14 +141,11 @@ export class Lessor {
   *load(rows: Iterable<readonly [key: string, value: Uint8Array]>): Steps<void> {
     this.#primary = undefined;
     this.#leases.clear();
-    this.#checkpointedCount = 0;
     for (const [key, value] of rows) {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
       const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
-      const lease = createLease(id, ttlSeconds, 0);
-      this.#setCheckpoint(lease, row.remainingTtlSeconds);
-      this.#leases.set(id, lease);
+      this.#leases.set(id, createLease(id, ttlSeconds, Math.max(0, row.remainingTtlSeconds)));
       if (this.#leases.size % leasesPerStep === 0) yield;
     }
   }
@@ -184,7 +173,6 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw errors.leaseNotFound();
     this.#leases.delete(id);
-    this.#setCheckpoint(lease, 0);
     this.#primary?.untrack(lease);
     return { bucket: leaseBucket, key: leaseRowKey(id), value: undefined };
   }
@@ -198,7 +186,7 @@ export class Lessor {
     for (const { id, remainingTtlSeconds } of checkpoints) {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
-      this.#setCheckpoint(lease, remainingTtlSeconds);
+      lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
       // A reset that no renewal has requested may precede the pending checkpoint in the log.
       if (remainingTtlSeconds > 0 || lease.isClearing) lease.isCheckpointPending = false;
       if (lease.remainingTtlSeconds === 0) lease.isClearing = false;
@@ -207,26 +195,18 @@ export class Lessor {
     return rows;
   }
 
-  #setCheckpoint(lease: Lease, remainingTtlSeconds: number): void {
-    if (lease.remainingTtlSeconds > 0) this.#checkpointedCount--;
-    if (remainingTtlSeconds > 0) this.#checkpointedCount++;
-    lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
-    lease.checkpointServedMs = this.servedMs;
-  }
-
   // Leader-only operations.
 
   /**
    * Starts tracking deadlines. Call it once all entries of earlier terms are applied. Each lease gets its
    * checkpointed or full TTL plus `extendMs` (an election timeout), which gives its owner time to find the
-   * new leader. If the election `isFrequent`, the time served since the checkpoint is deducted.
+   * new leader. `checkpointMs` is the interval between checkpoints of a lease; by default there are none.
    *
    * The promotion takes effect immediately. The returned steps add the leases to the heaps that `expired`
    * reads, and stop early after a demotion.
    */
-  promote(nowMs: number, extendMs: number, isFrequent = false): Steps<void> {
-    const servedMs = isFrequent ? this.servedMs : undefined;
-    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs, servedMs });
+  promote(nowMs: number, extendMs: number, checkpointMs = Number.POSITIVE_INFINITY): Steps<void> {
+    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs, checkpointMs });
     this.#primary = primary;
     return this.#adoptAll(primary);
   }
@@ -281,29 +261,6 @@ export class Lessor {
    */
   dueCheckpoints(nowMs: number, limit: number): DueCheckpoints {
     return this.#primary?.dueCheckpoints(nowMs, limit) ?? { checkpoints: [], more: false };
-  }
-
-  /**
-   * Yields checkpoints for all leases in batches of at most `limit`, for a leader that is shutting down. The
-   * caller proposes each non-empty batch.
-   */
-  *finalCheckpoints(nowMs: number, limit: number): Generator<LeaseCheckpoint[], void, undefined> {
-    const primary = this.#primary;
-    let batch: LeaseCheckpoint[] = [];
-    let count = 0;
-    for (const lease of this.#leases.values()) {
-      if (primary === undefined || this.#primary !== primary) return;
-      const checkpoint = primary.checkpointOf(lease, nowMs);
-      if (checkpoint !== undefined) batch.push(checkpoint);
-
-      count++;
-      const endsStep = count % leasesPerStep === 0 || batch.length >= limit;
-      if (!endsStep) continue;
-
-      yield batch;
-      batch = [];
-    }
-    yield batch;
   }
 }
 

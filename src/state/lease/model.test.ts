@@ -10,12 +10,11 @@ import type { LeaseId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { finish } from "../../lib/steps.ts";
 import { Lessor } from "./lessor.ts";
-import { checkpointFloorMs } from "./primary.ts";
 
 const tickMs = 500;
 const waitTicks = 4;
 const extendMs = 1000;
-const checkpointMaxMs = 300_000;
+const checkpointMs = 10_000;
 
 /** The deadline promised to a client once the entry is applied. */
 interface Promised {
@@ -55,7 +54,7 @@ class ModeledLessor {
 
   constructor(seed: number) {
     this.random = new Prng(seed);
-    finish(this.lessor.promote(0, extendMs));
+    finish(this.lessor.promote(0, extendMs, checkpointMs));
   }
 
   /** Performs a random client operation. */
@@ -157,7 +156,7 @@ class ModeledLessor {
       this.lessor = new Lessor({ minTtlSeconds: 2 });
       finish(this.lessor.load(this.rows));
     }
-    const steps = this.lessor.promote(this.nowMs, extendMs);
+    const steps = this.lessor.promote(this.nowMs, extendMs, checkpointMs);
     if (this.random.chance(0.5)) finish(steps);
     else this.#pending = steps;
     for (const lease of this.known.values()) this.#extendBound(lease, diedMs);
@@ -168,25 +167,21 @@ class ModeledLessor {
     this.#pending = undefined;
   }
 
-  /**
-   * The bound from DESIGN.md: a leader change at most doubles the remaining time and adds at most five
-   * minutes. Short leases may gain ten seconds.
-   */
+  /** A leader change adds at most the interval between checkpoints to the remaining time. */
   #extendBound(lease: LeaseModel, diedMs: number): void {
     const leftMs = Math.max(0, lease.latestMs - diedMs);
-    const staleMs = Math.max(checkpointFloorMs, Math.min(leftMs, checkpointMaxMs));
     // A checkpoint may be one tick late and then be delayed or lost in the log. Seconds are rounded up.
     const slackMs = 2 * (1 + waitTicks) * tickMs + 1000 + extendMs;
     const full = this.nowMs + extendMs + lease.ttlMs;
     lease.latestMs = Math.max(
       lease.latestMs,
-      Math.min(full, this.nowMs + extendMs + leftMs + staleMs + slackMs),
+      Math.min(full, this.nowMs + extendMs + leftMs + checkpointMs + slackMs),
     );
   }
 }
 
 describe("leases across leader changes", () => {
-  it("never expire early, and expire within the documented bound", () => {
+  it("never expire early, and expire at most one checkpoint interval late", () => {
     for (let seed = 1; seed <= 150; seed++) {
       const world = new ModeledLessor(seed);
       try {

@@ -16,10 +16,6 @@ export interface PrimaryOptions {
   readonly revokesPerSecond: number;
   /** Delay before an expired lease that has not been revoked is returned again. */
   readonly revokeRetryMs: number;
-  /** Whether to checkpoint remaining TTLs. */
-  readonly checkpoints: boolean;
-  /** Maximum interval between two checkpoints of a lease. etcd uses 5 minutes. */
-  readonly checkpointMaxMs: number;
 }
 
 /** Leases to revoke. `more` means that the call hit a limit and should be repeated soon. */
@@ -33,8 +29,6 @@ export interface DueCheckpoints {
   readonly more: boolean;
 }
 
-/** A lease with at most this much time remaining gets no further checkpoints. */
-export const checkpointFloorMs = 10_000;
 /** Maximum number of heap entries that one call examines: 1 to 2 ms of work. */
 const workLimit = 2000;
 /** Window length of the revocation rate limit. */
@@ -43,8 +37,8 @@ const rateWindowMs = 500;
 export interface Promotion {
   readonly nowMs: number;
   readonly extendMs: number;
-  /** `Lessor.servedMs`, if elections are frequent: see DESIGN.md. */
-  readonly servedMs: number | undefined;
+  /** The interval between checkpoints of a lease. Infinite if there are none. */
+  readonly checkpointMs: number;
 }
 
 export class Primary {
@@ -53,17 +47,17 @@ export class Primary {
   readonly #epoch: number;
   /** The time from which the remaining TTLs of inherited leases are counted. */
   readonly #baseMs: number;
-  readonly #servedMs: number | undefined;
+  readonly #checkpointMs: number;
   readonly #expiry = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
   #windowStartMs: number;
   #issuedInWindow = 0;
 
   constructor(options: PrimaryOptions, epoch: number, times: Promotion) {
-    this.#servedMs = times.servedMs;
     this.#options = options;
     this.#epoch = epoch;
     this.#baseMs = times.nowMs + times.extendMs;
+    this.#checkpointMs = times.checkpointMs;
     this.#windowStartMs = times.nowMs;
   }
 
@@ -76,10 +70,6 @@ export class Primary {
   adopt(lease: Lease): void {
     if (lease.epoch === this.#epoch) return;
     this.#track(lease, this.#inheritedDeadline(lease), this.#baseMs);
-    if (this.#servedMs === undefined || lease.remainingTtlSeconds > 0 || !this.#options.checkpoints) return;
-    if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
-    lease.nextCheckpointMs = this.#baseMs;
-    lease.checkpoint = this.#checkpoints.add(this.#baseMs, lease);
   }
 
   /** Stops tracking a revoked lease. */
@@ -141,20 +131,16 @@ export class Primary {
         this.#checkpoints.rekey(entry, lease.nextCheckpointMs);
         continue;
       }
-      const checkpoint = this.checkpointOf(lease, nowMs);
+      const checkpoint = this.#checkpointOf(lease, nowMs);
       if (checkpoint !== undefined) checkpoints.push(checkpoint);
       this.#schedule(lease, nowMs);
     }
   }
 
   /** Returns the checkpoint to propose for a lease now, or undefined if none is needed. */
-  checkpointOf(lease: Lease, nowMs: number): LeaseCheckpoint | undefined {
-    this.adopt(lease);
+  #checkpointOf(lease: Lease, nowMs: number): LeaseCheckpoint | undefined {
     const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000);
-    // While elections are frequent, even a checkpoint of the full TTL is of use.
-    const isRedundant =
-      remainingTtlSeconds >=
-      (lease.remainingTtlSeconds || lease.ttlSeconds + (this.#servedMs === undefined ? 0 : 1));
+    const isRedundant = remainingTtlSeconds >= recordedSeconds(lease);
     // While a checkpoint of 0 is in flight, a later checkpoint could follow it in the log and undo the
     // renewal.
     if (isRedundant || remainingTtlSeconds <= 0 || lease.isClearing) return undefined;
@@ -163,9 +149,7 @@ export class Primary {
   }
 
   #inheritedDeadline(lease: Lease): number {
-    if (lease.remainingTtlSeconds === 0) return this.#baseMs + lease.ttlSeconds * 1000;
-    const usedMs = Math.max(0, (this.#servedMs ?? 0) - lease.checkpointServedMs);
-    return this.#baseMs + Math.max(0, lease.remainingTtlSeconds * 1000 - usedMs);
+    return this.#baseMs + recordedSeconds(lease) * 1000;
   }
 
   #track(lease: Lease, deadlineMs: number, nowMs: number): void {
@@ -178,20 +162,15 @@ export class Primary {
     this.#schedule(lease, nowMs);
   }
 
-  /**
-   * Schedules the next checkpoint for when half of the remaining time has passed, or after `checkpointMaxMs`
-   * if that is sooner. Clients renew after a third of the TTL, so a lease that is kept alive is normally
-   * never checkpointed.
-   */
+  /** Schedules the next checkpoint, unless the lease expires before it would be due. */
   #schedule(lease: Lease, nowMs: number): void {
-    if (!this.#options.checkpoints) return;
-    const remainingMs = lease.deadlineMs - nowMs;
-    if (remainingMs <= checkpointFloorMs) {
+    const dueMs = nowMs + this.#checkpointMs;
+    if (lease.deadlineMs <= dueMs) {
       if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
       lease.checkpoint = undefined;
       return;
     }
-    lease.nextCheckpointMs = nowMs + Math.min(remainingMs / 2, this.#options.checkpointMaxMs);
+    lease.nextCheckpointMs = dueMs;
     // An existing heap entry need not be moved: it has an earlier key or is at the head, so it will be
     // examined again.
     lease.checkpoint ??= this.#checkpoints.add(lease.nextCheckpointMs, lease);
@@ -210,4 +189,9 @@ export class Primary {
     this.#issuedInWindow += leases.length;
     return { leases, more };
   }
+}
+
+/** The TTL that the log records for a lease, and that the next leader would give it. */
+function recordedSeconds(lease: Lease): number {
+  return lease.remainingTtlSeconds || lease.ttlSeconds;
 }

@@ -91,13 +91,6 @@ const edits: readonly Edit[] = [
     replacement: "func readEtcdWAL(",
     count: 1,
   },
-  {
-    purpose: "ignore lease checkpoints, which the model lacks",
-    path: "robustness/report/wal.go",
-    find: /case raftReq\.DowngradeInfoSet != nil/g,
-    replacement: "$&, raftReq.LeaseCheckpoint != nil",
-    count: 1,
-  },
 ];
 
 const removedPaths: readonly string[] = [

@@ -25,7 +25,6 @@ const differences: readonly (readonly [call: RegExp, series: RegExp])[] = [
     /^etcd_mvcc_(range|txn)_total|^etcd_server_(range|request)_duration/,
   ],
   [/^Maintenance\.Snapshot/, /^etcd_network_client_grpc_sent_bytes_total/],
-  [/^Maintenance\.MoveLeader/, /^etcd_server_proposals_(applied|committed)_total|"LeaseCheckpoint"/],
   // These are not proposed.
   [
     /^Auth\.AuthStatus|^KV\.Put \(without a token\)/,

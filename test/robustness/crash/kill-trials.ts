@@ -2,7 +2,7 @@ import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Random } from "../../framework/random.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { Api } from "./api.ts";
-import { type LeaseRestart, LeaseTracker } from "./lease-tracker.ts";
+import { LeaseTracker } from "./lease-tracker.ts";
 import { Model } from "./model.ts";
 import { type Findings, verify } from "./verify.ts";
 import { Journal, runLoad, writeBarrier } from "./workload.ts";
@@ -13,7 +13,6 @@ export interface KillOptions {
   readonly random: Random;
   readonly kills: number;
   readonly workers: number;
-  readonly leaseRestart: LeaseRestart;
   readonly flags: readonly string[];
   /** Creates the connections that the workload uses. */
   readonly api?: (url: string) => Api;
@@ -52,7 +51,7 @@ export class Trial {
 
   constructor(options: KillOptions) {
     this.#options = options;
-    this.leases = new LeaseTracker(options.leaseRestart);
+    this.leases = new LeaseTracker();
   }
 
   /** Starts the server. If `mayBeKilled` is set, some attempts are killed before the server is ready. */
@@ -96,7 +95,6 @@ export class Trial {
       isEnding: () => isEnding,
     });
     await sleep(ms);
-    const endedAt = performance.now();
     isEnding = end !== undefined;
     await end?.(server);
     stopping.now = true;
@@ -104,14 +102,12 @@ export class Trial {
     if (journal.timeouts > 0) console.error(`${journal.timeouts} calls timed out; the disk may be stalling`);
     if (!isEnding && journal.open.size > 0) await writeBarrier(apis[0] as Api, journal, round);
     for (const api of apis) api.close();
-    this.#endedAt = endedAt;
     return journal;
   }
-  #endedAt = 0;
 
   /** Verifies the server after a restart. */
   async check(journal: Journal): Promise<Findings> {
-    this.leases.restarted(this.#endedAt);
+    this.leases.restarted();
     return this.checkWithoutRestart(journal);
   }
 

@@ -4,9 +4,6 @@
  */
 import { WrongDataError } from "./model.ts";
 
-/** How much a kill may extend a lease: by the bound in src/state/lease/DESIGN.md, or to its full TTL as in etcd. */
-export type LeaseRestart = "bounded" | "full";
-
 interface Lease {
   readonly ttlMs: number;
   /** The lease must not be seen to expire before this `performance.now()` time. */
@@ -25,11 +22,6 @@ const dueMs = 5 * secondMs;
 
 export class LeaseTracker {
   readonly #leases = new Map<bigint, Lease>();
-  readonly #restart: LeaseRestart;
-
-  constructor(restart: LeaseRestart) {
-    this.#restart = restart;
-  }
 
   ids(): bigint[] {
     return [...this.#leases.keys()];
@@ -74,15 +66,10 @@ export class LeaseTracker {
     this.#leases.delete(id);
   }
 
-  /** Records that the server was killed at `killedAt` and has just restarted. */
-  restarted(killedAt: number): void {
+  /** Records that the server has just restarted, which gives each lease its full TTL and an election timeout. */
+  restarted(): void {
     const now = performance.now();
-    for (const lease of this.#leases.values()) {
-      const left = Math.max(0, lease.latest - killedAt);
-      const bounded = Math.min(lease.ttlMs, 2 * left + 10 * secondMs);
-      // The server adds the election timeout to each lease.
-      lease.latest = now + 2 * secondMs + (this.#restart === "full" ? lease.ttlMs : bounded);
-    }
+    for (const lease of this.#leases.values()) lease.latest = now + 2 * secondMs + lease.ttlMs;
   }
 
   /** Records that for `ms` the server could not write, and therefore could not revoke leases. */

@@ -78,8 +78,8 @@ describe("comparison helpers", () => {
 });
 
 describe("LeaseTracker", () => {
-  const granted = (ttl: number, agoMs = 0, restart: "bounded" | "full" = "bounded"): LeaseTracker => {
-    const tracker = new LeaseTracker(restart);
+  const granted = (ttl: number, agoMs = 0): LeaseTracker => {
+    const tracker = new LeaseTracker();
     tracker.granting(7n, ttl);
     tracker.acknowledged(7n, performance.now() - agoMs, performance.now() - agoMs);
     return tracker;
@@ -93,7 +93,7 @@ describe("LeaseTracker", () => {
     granted(1000).checkTtl(7n, 998);
   });
   it("allows a lease to disappear after an unacknowledged grant or a revocation", () => {
-    const open = new LeaseTracker("bounded");
+    const open = new LeaseTracker();
     open.granting(7n, 10);
     open.gone(7n);
     const revoked = granted(1000);
@@ -103,15 +103,11 @@ describe("LeaseTracker", () => {
     revoked.revoking(7n, "done");
     assert.throws(() => revoked.checkTtl(7n, 900), WrongDataError);
   });
-  it("detects a TTL that was reset by a kill", () => {
-    const killed = (restart: "bounded" | "full") => {
-      const tracker = granted(1000, 900_000, restart); // killed with 100 s remaining
-      tracker.restarted(performance.now());
-      return tracker;
-    };
-    killed("bounded").checkTtl(7n, 150);
-    assert.throws(() => killed("bounded").checkTtl(7n, 220), WrongDataError);
-    killed("full").checkTtl(7n, 950);
-    assert.throws(() => killed("full").checkTtl(7n, 1010), WrongDataError);
+  it("allows a restart, and nothing else, to reset a TTL", () => {
+    const tracker = granted(1000, 900_000);
+    assert.throws(() => tracker.checkTtl(7n, 950), WrongDataError);
+    tracker.restarted();
+    tracker.checkTtl(7n, 950);
+    assert.throws(() => tracker.checkTtl(7n, 1010), WrongDataError);
   });
 });

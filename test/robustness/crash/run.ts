@@ -27,7 +27,6 @@ const { options, binary, dir } = setUpSuite(
     "sweep-step": { type: "string", default: "64" },
     damages: { type: "string", default: "60" },
     seed: { type: "string" },
-    "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
   },
   `  --only REGEX    the groups that match, of ${groups.join()}
@@ -37,18 +36,15 @@ const { options, binary, dir } = setUpSuite(
   --damages N     trials per kind of corruption (default 60)
   --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
   --seed S        reproduces a run's random choices, but not its timing
-  --lease-restart full   allow a kill to reset lease TTLs, as in etcd
   --flag F        a flag for the server; may be repeated`,
 );
 
 const seed = seedFrom(options.seed);
 const parts = select(groups, options.only, ["kill", "damage", "sweep"]);
-const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
   binary,
   dir,
   workers: 48,
-  leaseRestart,
   flags: options.flag,
 } as const;
 console.log(`seed ${seed}`);

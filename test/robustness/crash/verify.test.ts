@@ -61,7 +61,7 @@ function check(
   const context = {
     api,
     model: options.model ?? new Model(),
-    leases: options.leases ?? new LeaseTracker("bounded"),
+    leases: options.leases ?? new LeaseTracker(),
     random: new Random(1),
     before: options.before,
   };
@@ -133,7 +133,7 @@ describe("leases after a kill", () => {
     return made;
   };
   const tracker = (sentAt: number) => {
-    const leases = new LeaseTracker("bounded");
+    const leases = new LeaseTracker();
     leases.granting(7n, 1000);
     leases.acknowledged(7n, sentAt);
     return leases;
@@ -159,7 +159,7 @@ describe("leases after a kill", () => {
     await assert.rejects(check(serverOf(history), { journal: journal(), leases: now() }), WrongDataError);
   });
   it("rejects an unrequested lease and one with the wrong keys", async () => {
-    const unknown = new LeaseTracker("bounded");
+    const unknown = new LeaseTracker();
     await assert.rejects(
       check(serverOf(history, alive), { journal: journal(), leases: unknown }),
       WrongDataError,

@@ -11,7 +11,7 @@ const leaseToleranceMs = 120_000;
 
 /** Verifies a restarted member against the model. Throws on the first violation. */
 export async function checkData(trial: Trial, journal: Journal): Promise<void> {
-  trial.leases.restarted(performance.now());
+  trial.leases.restarted();
   trial.leases.stalled(leaseToleranceMs);
   await trial.checkWithoutRestart(journal);
 }

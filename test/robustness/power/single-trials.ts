@@ -21,7 +21,7 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
   mkdirSync(dir, { recursive: true });
   const lossStats = createLossStats();
   const disk = new PowerDisk({ ...options, lossStats });
-  const trial = new Trial({ ...options, kills: 0, leaseRestart: "full" });
+  const trial = new Trial({ ...options, kills: 0 });
   let whileStarting = 0;
   try {
     await disk.on();

@@ -22,7 +22,7 @@ export async function snapshotTrials(options: TrialOptions): Promise<string> {
   const { random, losses } = options;
   const lossStats = createLossStats();
   const members = await createMembers({ ...options, lossStats });
-  const trial = new Trial({ ...options, flags: [], kills: 0, leaseRestart: "full" });
+  const trial = new Trial({ ...options, flags: [], kills: 0 });
   const totals = { losses: 0, whileBehind: 0 };
   const lost = () => members.reduce((sum, member) => sum + member.disk.losses, 0);
   let [leading, behind, third] = members as [Member, Member, Member];

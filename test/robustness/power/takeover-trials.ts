@@ -33,7 +33,6 @@ async function killedEtcd({ dir, random, workers }: TrialOptions) {
     workers,
     flags,
     kills: 0,
-    leaseRestart: "full",
   });
   const server = await trial.start(false);
   await trial.checkWithoutRestart(await trial.load(1_500));

@@ -177,15 +177,25 @@ describe("leases", () => {
     assert.equal(await client.keepAlive(leader, ID), 0);
   });
 
-  it("keep their remaining TTL when the leader stops", async () => {
-    const { cluster, client } = await started();
-    const { ID } = await client.call(cluster.leader!, "grant", { TTL: 100n });
-    await cluster.run(40_000);
-    await client.wait(cluster.leader!.stop());
-    await cluster.until("another leader", () => cluster.leader?.server?.lessor.isPrimary === true);
-    const { TTL } = await client.call(cluster.leader!, "timeToLive", { ID });
-    assert.ok(TTL <= 62n && TTL >= 58n, String(TTL));
-  });
+  for (const ending of ["stops", "is killed", "transfers the leadership"]) {
+    it(`have their full TTL again after the leader ${ending}`, async () => {
+      const { cluster, client, followers } = await started();
+      const leader = cluster.leader!;
+      const { ID } = await client.call(leader, "grant", { TTL: 20n });
+      await cluster.run(14_000);
+
+      if (ending === "stops") await client.wait(leader.stop());
+      else if (ending === "is killed") leader.crash("kill");
+      else await client.call(leader, "moveLeader", { targetID: followers()[0]!.id! });
+      const hasSuccessor = () =>
+        cluster.leader !== leader && cluster.leader?.server?.lessor.isPrimary === true;
+      await cluster.until("another leader", hasSuccessor);
+
+      // The owner has missed a renewal, and its next one comes long after the original deadline.
+      await cluster.run(16_000);
+      assert.equal(await client.keepAlive(cluster.leader!, ID), 20);
+    });
+  }
 });
 
 describe("members", () => {

@@ -19,7 +19,7 @@ const slow = { timeout: 120_000 };
 
 /** Starts three members with a one-way latency of 25 ms. */
 async function started() {
-  const cluster = new SimCluster({ seed: 1, size: 3 });
+  const cluster = new SimCluster({ seed: 1, size: 3, settings: { leaseCheckpointMs: 15_000 } });
   const client = new ClusterClient(cluster);
   cluster.startAll();
   await cluster.until("the cluster version", () => cluster.leader?.server?.cluster.version === "3.7.0");
@@ -64,8 +64,7 @@ describe("renewals on one stream", () => {
     const ids = [-1n as LeaseId, ...granted, ...granted.slice(0, 100)];
     const commitIndex = () => leader.server!.log.commitIndex;
     for (const member of [follower, leader]) {
-      // The leader checkpoints a lease after half of its TTL, so after this wait each renewal has to reset a
-      // checkpoint through the log.
+      // After this wait, each renewal has to reset a checkpoint through the log.
       await cluster.run(17_000);
       const before = commitIndex();
       const { responses, tookMs } = await renew(member, ids);

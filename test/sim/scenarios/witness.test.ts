@@ -328,26 +328,39 @@ describe("a pair with a witness", () => {
   });
 
   for (const cause of ["the follower flaps", "the leader changes"]) {
-    it(`expires only the abandoned lease while ${cause}`, async () => {
+    it(`keeps a renewed lease while ${cause}, and expires an abandoned one afterwards`, async () => {
       const { cluster, client, follower } = await started();
       for (const ID of [5n, 6n]) {
         await client.call(cluster.leader!, "grant", { ID, TTL: 20n });
         await client.call(cluster.leader!, "put", { key: bytesOf(`${ID}`), value: bytesOf("1"), lease: ID });
       }
-      const startMs = cluster.events.nowMs;
-      while (await client.get(cluster.leader!, "5")) {
-        assert.ok(cluster.events.nowMs - startMs < 50_000, "the lease is still alive");
+      const renew = async () => {
+        await cluster.until("a leader", () => cluster.leader !== undefined);
         assert.equal(await client.keepAlive(cluster.leader!, 6n), 20);
-        const next = cluster.members.find((member) => member !== cluster.leader)!;
-        if (cause === "the leader changes")
-          await client.wait(logOf(cluster.leader!).transferLeadership(next.id!));
-        else if (!cluster.leader!.node!.isSolo) follower.clock!.freeze();
+      };
+      const transfer = (leader: SimMember) => {
+        const next = cluster.members.find((member) => member !== leader)!;
+        return client.wait(logOf(leader).transferLeadership(next.id!));
+      };
+      const flap = (leader: SimMember) => {
+        if (!leader.node!.isSolo) follower.clock!.freeze();
+      };
+      const disturb = cause === "the leader changes" ? transfer : flap;
+      for (let round = 0; round < 10; round++) {
+        await disturb(cluster.leader!);
         await cluster.run(1_500);
         follower.clock!.thaw();
         await cluster.run(1_000);
+        await renew();
         await cluster.until("a leader", () => cluster.leader !== undefined);
       }
-      assert.ok(cluster.events.nowMs - startMs >= 20_000);
+
+      // A solo term ends within 9 s, and the next one starts the TTL again.
+      for (let round = 0; round < 4; round++) {
+        await cluster.run(8_000);
+        await renew();
+      }
+      assert.equal(await client.get(cluster.leader!, "5"), undefined);
       assert.equal(await client.get(cluster.leader!, "6"), "1");
     });
   }

@@ -143,8 +143,6 @@ export interface WitnessStatus {
 export interface WitnessControl {
   /** This member's view as of its latest request to the store, which it repeats every hour, and sooner after a failure. */
   readonly status: WitnessStatus;
-  /** Whether this member is solo, and its peer lacks only empty entries. Any other entry would keep the peer from starting alone. */
-  readonly canRelease: boolean;
   /** Whether this member knows that its history and its peer's have diverged. */
   readonly hasSplitBrain: boolean;
   /** Makes both voters read the record, and returns their views, this member's first. Never rejects. */

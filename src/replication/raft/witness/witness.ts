@@ -110,10 +110,6 @@ export class Witness implements WitnessControl {
     return this.claims.problem !== undefined;
   }
 
-  get canRelease(): boolean {
-    return this.#release !== undefined;
-  }
-
   /** Why this member has no leader, if the witness has rejected it or it has lost a split brain. */
   get problem(): string | undefined {
     const { leader, term } = this.#options.node;
@@ -199,7 +195,7 @@ export class Witness implements WitnessControl {
     const voteEndMs = clock.monotonicMs() + timeoutMs;
     while (node.role === "candidate" && clock.monotonicMs() < voteEndMs) await pause();
 
-    if (this.canRelease) return this.#releaseRecord();
+    if (this.#release !== undefined) return this.#releaseRecord();
 
     // A new term shows that the peer has started its election.
     const { term } = node;

@@ -68,15 +68,8 @@ func (m *Member) Launch() error {
 	return err
 }
 
-// needsKill reports whether a graceful shutdown defeats the test.
+// needsKill reports whether a graceful shutdown defeats the test, with etcd's binary too.
 func needsKill(testName string) bool {
-	// This test expects a killed leader's leases to get their full TTL. At a graceful shutdown, etclite checkpoints them
-	// instead: see "Lease checkpoints" in docs/reference/differences.md.
-	if testName == "TestV3LeasePromote" {
-		return true
-	}
-
-	// This one fails after a graceful shutdown with etcd's binary too.
 	return strings.HasPrefix(testName, "TestV3LeaseKeepAliveForwardingCatchError")
 }
 
