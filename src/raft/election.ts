@@ -57,7 +57,7 @@ const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
  * Whether this member may replace its leader sooner than etcd would. An etcd leader renews leases without a quorum for up to two
  * election timeouts, and its successor extends them by only one.
  */
-const mayReplaceEarly = (raft: Raft): boolean => mayCampaignEarly(raft) && raft.etcdPresence === "none";
+const mayReplaceEarly = (raft: Raft): boolean => mayCampaignEarly(raft) && raft.followsEtclite;
 
 /**
  * The ticks after which a member campaigns. `orderPreCandidates` separates the followers of a silent leader, so they need only half of the

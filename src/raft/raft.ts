@@ -9,7 +9,7 @@ import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
-import { EtcdDetector, type EtcdPresence } from "./etcd-presence.ts";
+import { EtcdDetector } from "./etcd-presence.ts";
 import { isFenced } from "./fence.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import type { LogRead } from "./log/raft-log.ts";
@@ -165,14 +165,9 @@ export class Raft {
     );
   }
 
-  /** On the leader, whether any member runs etcd. Elsewhere, whether the leader of this term does. */
-  get etcdPresence(): EtcdPresence {
-    if (this.role !== "leader") return this.etcdDetector.onLeaderOf(this.term);
-    // A witness is added only to two etclite voters, and it prevents their export and any promotion.
-    if (this.tracker.witness !== undefined) return "none";
-
-    const peers = [...this.tracker.progress.keys()].filter((id) => id !== this.id);
-    return this.etcdDetector.among(peers);
+  /** Whether the leader of this term is another member that is known to run etclite. */
+  get followsEtclite(): boolean {
+    return this.etcdDetector.isLedByEtclite(this.term);
   }
 
   /** Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of elections. */

@@ -76,7 +76,7 @@ export class RawNode {
   }
   /** Whether the current leader supports fenced proposals (fence.ts). */
   get canFence(): boolean {
-    return this.raft.role === "leader" || this.raft.etcdPresence === "none";
+    return this.raft.role === "leader" || this.raft.followsEtclite;
   }
   /** The voters that must respond before the recovery can continue. */
   get awaitedVoters(): MemberId[] {

@@ -7,7 +7,6 @@ import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
-import { etcliteMarker } from "../etcd-presence.ts";
 import type { Raft } from "../raft.ts";
 import { mayHaveLostTerm, startRecovery } from "../recovery.ts";
 import { handleAppend } from "./append.ts";
@@ -62,7 +61,7 @@ function recordLeaderContact(raft: Raft, message: Message): void {
 export function receivingFromLeader(raft: Raft): void {
   if (raft.electionElapsed < raft.config.electionTicks / 4) return;
   raft.electionElapsed = 0;
-  raft.send({ type: MessageType.heartbeatResp, to: raft.leader, vote: etcliteMarker });
+  raft.send({ type: MessageType.heartbeatResp, to: raft.leader });
 }
 
 function forwardToLeader(raft: Raft, message: Message): void {
@@ -87,5 +86,5 @@ function handleHeartbeat(raft: Raft, message: Message): void {
   log.commitTo(commit);
   // The context confirms the leader's reads.
   const echoed = mayHaveLostTerm(raft) ? noBytes : context;
-  raft.send({ type: MessageType.heartbeatResp, to, context: echoed, vote: etcliteMarker });
+  raft.send({ type: MessageType.heartbeatResp, to, context: echoed });
 }

@@ -27,7 +27,6 @@ export function stepLeader(raft: Raft, message: Message): void {
       handleAppendResponse(raft, message, progress);
       break;
     case MessageType.heartbeatResp:
-      raft.etcdDetector.recordResponse(message);
       handleHeartbeatResponse(raft, message, progress);
       break;
     case MessageType.transferLeader:
