@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { create, toBinary } from "@bufbuild/protobuf";
 import { errors } from "../../../codec/errors/table.ts";
-import { LeaseKeepAliveResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { LockRequestSchema, LockResponseSchema } from "../../../codec/gen/v3lockpb/v3lock_pb.ts";
 import { bytes, ConcurrencyFixture, held } from "../waiters/testing/concurrency-fixture.ts";
 
@@ -62,24 +60,19 @@ describe("Lock", () => {
     }
   });
 
-  it("fails when the lease has expired but its key is not yet deleted", async () => {
+  it("passes on from a waiter that does not renew when its original TTL ends", async () => {
     const fixture = await ConcurrencyFixture.start();
-    await fixture.grant(1n, 2n);
+    await fixture.grant(1n, 3n);
+    await fixture.server.grant(2n, 10);
     await fixture.lock("a", 1n);
-    const waiting = await fixture.lock("a", 2n);
-    fixture.routes.set("/etcdserverpb.Lease/LeaseKeepAlive", {
-      kind: "stream",
-      open: (call) => ({
-        onMessage: () =>
-          call.write(
-            toBinary(LeaseKeepAliveResponseSchema, create(LeaseKeepAliveResponseSchema, { ID: 2n })),
-          ),
-        onHalfClose: () => call.end(),
-      }),
-    });
+    const [dead, next] = [await fixture.lock("a", 2n), await fixture.lock("a", 3n)];
+    await fixture.server.pass(8_000);
     await fixture.unlock("a/1");
-    assert.equal(held(waiting), expired);
-    assert.deepEqual(await fixture.keys("a/1", "a/2"), []);
+    assert.deepEqual([held(dead), held(next)], ["a/2", undefined]);
+
+    await fixture.server.pass(3_000);
+    await fixture.run();
+    assert.equal(held(next), "a/3");
   });
 
   it("is not acquired through a key that was recreated", async () => {

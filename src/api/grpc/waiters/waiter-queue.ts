@@ -95,7 +95,7 @@ export class WaiterQueue {
   }
 
   /**
-   * Resolves when the waiter for `name` and `lease` is at the head of the queue and its lease is alive.
+   * Resolves when the waiter for `name` and `lease` is at the head of the queue.
    * `createLostError` creates the error for a waiter whose key is deleted first. The waiter is removed if the
    * call fails or is cancelled.
    */
@@ -161,7 +161,7 @@ export class WaiterQueue {
         });
         if (firstOf(responses[0])?.create_revision !== waiter.createRevision) throw createLostError();
         const predecessor = firstOf(responses[1]);
-        if (!predecessor) return await this.#confirm(client, waiter, header!, createLostError);
+        if (!predecessor) return header!;
         if (call.cancelled) throw errors.contextCanceled();
         const startRevision = Number(header!.revision) + 1;
         watch.watch([
@@ -174,25 +174,6 @@ export class WaiterQueue {
     } finally {
       watch.close();
     }
-  }
-
-  /**
-   * Confirms an acquisition. The key of an expired lease exists until the revocation is applied, so this
-   * renews the lease on the leader and then reads the key again.
-   */
-  async #confirm(
-    client: InternalClient,
-    waiter: Waiter,
-    header: ResponseHeader,
-    createLostError: () => EtcdError,
-  ): Promise<ResponseHeader> {
-    // Undefined if the caller may use the lease but not renew it.
-    const renewed = await client.keepAlive(waiter.lease).catch(() => undefined);
-    if (renewed === undefined) return header;
-    if (renewed.TTL <= 0n) throw createLostError();
-    const reread = await client.txn({ success: [read(waiter.key)] });
-    if (firstOf(reread.responses[0])?.create_revision !== waiter.createRevision) throw createLostError();
-    return reread.header!;
   }
 
   async #retryRemoval(attempt: () => Promise<unknown>, attemptsLeft = removeAttemptsMax): Promise<void> {
