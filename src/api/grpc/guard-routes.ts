@@ -1,6 +1,7 @@
 /** Checks that run before every handler: whether this member serves the method, and whether it can do so now. */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import type { EtcdServerSettings } from "../../server/server-options.ts";
 import type {
   GrpcCall,
   GrpcHandler,
@@ -19,6 +20,7 @@ export interface GuardedServer extends RedirectingServer {
    */
   readonly servesAll: boolean;
   readonly isLearner: boolean;
+  readonly settings: RedirectingServer["settings"] & Pick<EtcdServerSettings, "auto">;
   readonly auth: RedirectingServer["auth"] & { readonly unavailableError: EtcdError | undefined };
 }
 
@@ -37,8 +39,11 @@ export class RouteGuard {
    * Wraps `handler` with the checks. `kind` is "stream" if the method streams in either direction.
    */
   guard(handler: GrpcHandler, { learnerServes }: Pick<RpcMethod, "learnerServes">, kind: Kind): GrpcHandler {
-    if (handler.kind === "stream") return this.#guardStream(handler, learnerServes);
-    return this.#guardSingle(handler, learnerServes, kind);
+    const ifSelfPromoting = this.#server.settings.auto === undefined ? "none" : "all";
+    const rule = learnerServes === "if self-promoting" ? ifSelfPromoting : learnerServes;
+
+    if (handler.kind === "stream") return this.#guardStream(handler, rule);
+    return this.#guardSingle(handler, rule, kind);
   }
 
   #guardSingle(

@@ -7,8 +7,11 @@ import type { HealthStatus } from "./health/health-status.ts";
 import type { RpcServer } from "./rpc-server.ts";
 import type { WaiterQueue } from "./waiters/waiter-queue.ts";
 
-/** Which requests of a method a learner serves: all, none, or those that match a predicate. */
-export type LearnerServes = "all" | "none" | ((message: Uint8Array) => boolean);
+/**
+ * Which requests of a method a learner serves: all, none, or those that match a predicate. With "if self-promoting", it serves all
+ * under `--initial-cluster-state auto`, and otherwise none.
+ */
+export type LearnerServes = "all" | "none" | "if self-promoting" | ((message: Uint8Array) => boolean);
 
 export type RecoveryPointList = MessageInit<"ListRecoveryPointsResponse">;
 
@@ -47,6 +50,6 @@ export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
 export interface RpcStreamMethod<Server = RpcServer> extends AdmissionTraits {
   readonly path: string;
   readonly access: "anyone" | "in the handler";
-  readonly learnerServes: "all" | "none";
+  readonly learnerServes: Extract<LearnerServes, string>;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => StreamRequestHandler;
 }

@@ -1,13 +1,9 @@
 /** Scripted scenarios of basic cluster behavior, without random faults. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { errors } from "../../../src/codec/errors/table.ts";
-import {
-  MemberRemoveRequestSchema,
-  WatchRequestSchema,
-  WatchResponseSchema,
-} from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { MemberRemoveRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster, type SimClusterOptions, urlOf } from "../world/sim-cluster.ts";
@@ -228,7 +224,6 @@ describe("members", () => {
     await client.put(voter!, "k3", "new");
     const { rangeResponse } = await client.call(learner, "rangeStream", { key: bytesOf("k3") });
     assert.deepEqual(rangeResponse?.kvs[0]?.value, bytesOf("new"));
-    assert.deepEqual(await watchOnce(cluster, client, learner, "k2"), ["k2"]);
     await client.call(voter!, "memberPromote", { ID: id });
     await cluster.run(500);
     await client.put(learner, "k1", "w");
@@ -281,24 +276,3 @@ describe("members", () => {
     await client.call(cluster.leader!, "memberRemove", { ID: one!.id! });
   });
 });
-
-/** Watches a key on a member, puts it through the leader, and returns the keys of the events. */
-async function watchOnce(cluster: SimCluster, client: ClusterClient, member: SimMember, key: string) {
-  const keys: string[] = [];
-  const stream = client.network.open(member, "/etcdserverpb.Watch/Watch", {
-    onMessage: (bytes) => {
-      const { events } = fromBinary(WatchResponseSchema, bytes);
-      for (const { kv } of events) keys.push(new TextDecoder().decode(kv!.key));
-    },
-    onEnd: (error) => assert.fail(`the watch ended: ${error}`),
-  });
-  const request = create(WatchRequestSchema, {
-    requestUnion: { case: "createRequest", value: { key: bytesOf(key) } },
-  });
-  stream.send(toBinary(WatchRequestSchema, request));
-  await cluster.run(100);
-  await client.put(cluster.leader!, key, "seen");
-  await cluster.until("an event", () => keys.length > 0);
-  stream.close();
-  return keys;
-}

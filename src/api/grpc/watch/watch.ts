@@ -24,7 +24,9 @@ export const watchMethod: RpcStreamMethod<WatchService> = {
   path: "/etcdserverpb.Watch/Watch",
   access: "in the handler",
   keptBytes: 512,
-  learnerServes: "all",
+  // A learner never notices that it has lost its leader, so its watches would fall silent. But etcd's rejection ends a watch
+  // for good, which must not happen to the clients of a member that replaces its lost data by itself.
+  learnerServes: "if self-promoting",
   handler: watchHandler,
 };
 
