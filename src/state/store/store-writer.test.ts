@@ -5,9 +5,10 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { SealedMemtable } from "../../storage/backend/backend.ts";
+import { BackendIoError } from "../../storage/backend/errors.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { MvccStore } from "../mvcc/store.ts";
-import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
+import { StoreWriter, type StoreWriterLimits, type StoreWriterOptions } from "./store-writer.ts";
 
 /** A backend whose writes complete or fail when the test calls `complete`. */
 class HeldBackend extends MemoryBackend {
@@ -30,7 +31,11 @@ class HeldBackend extends MemoryBackend {
 
 const defaultLimits = { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 };
 
-function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Promise<void>, entriesMax = 5) {
+function setUp(
+  limits: StoreWriterLimits = defaultLimits,
+  beforeWrite?: StoreWriterOptions["beforeWrite"],
+  entriesMax = 5,
+) {
   const backend = new HeldBackend({});
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
@@ -43,6 +48,7 @@ function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Pr
     entriesMax,
     isSoleVoter: () => false,
     ...(beforeWrite && { beforeWrite }),
+    whenFull: async () => {},
     onFatal: (error) => fatal.push(error.message),
     onFull: () => {},
     onCapacity: () => {},
@@ -220,6 +226,29 @@ describe("StoreWriter", () => {
     const halted = writer.halt();
     await backend.complete();
     await halted;
+  });
+
+  it("waits for more space only after an attempt that had waited for space has failed", async () => {
+    const demands: number[] = [];
+    let isDiskFull = false;
+    const { backend, writer, put } = setUp(defaultLimits, (bytes) => {
+      demands.push(bytes);
+      return isDiskFull ? Promise.resolve() : undefined;
+    });
+    const noSpace = new BackendIoError("store.db", "no space left", true);
+    put();
+    const flushed = writer.flush();
+
+    // Each of these failures releases a step of the reserve.
+    for (let step = 0; step < 16; step++) await backend.complete(noSpace);
+    isDiskFull = true;
+    await backend.complete(noSpace);
+    assert.equal(demands.at(-1), demands[0]);
+
+    await backend.complete(noSpace);
+    assert.ok(demands.at(-1)! > demands[0]!);
+    await backend.complete();
+    await flushed;
   });
 
   it("grants holds immediately once halted", async () => {

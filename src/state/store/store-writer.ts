@@ -282,8 +282,8 @@ export class StoreWriter {
 
   async #writeWithRetry(memtable: SealedMemtable): Promise<void> {
     const { backend, clock, onCommitTime, whenFull, beforeWrite } = this.#options;
-    // Each attempt that fails wears the disk, so the next one waits for more space.
-    for (let bytes = diskBytesOf(memtable); ; bytes *= 1.25) {
+    let bytes = diskBytesOf(memtable);
+    for (;;) {
       const mayWrite = beforeWrite?.(bytes);
       if (mayWrite) await this.#waitForSpace(mayWrite);
       const startMs = clock.monotonicMs();
@@ -294,6 +294,10 @@ export class StoreWriter {
       } catch (error) {
         // A failed write leaves no part of the memtable in the store, so it can be retried.
         if (!isStoreFull(error) || !whenFull) throw error;
+
+        // Each attempt that fails wears the disk, so the next one waits for more space. An attempt that did
+        // not wait, as between the steps of the reserve, does not show that the estimate is too low.
+        if (mayWrite) bytes *= 1.25;
         await this.#waitForSpace(whenFull(error));
       }
     }
