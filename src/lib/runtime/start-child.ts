@@ -95,7 +95,8 @@ const pointerArray = (addresses: readonly number[]): Uint8Array =>
   new Uint8Array(BigUint64Array.from([...addresses, 0], BigInt).buffer);
 
 function posixSpawn(libc: Libc, argv: readonly Uint8Array[], { env, stdin }: ChildOptions): number {
-  for (const fd of inheritedFds()) libc.fcntl(fd, setFdFlags, 0);
+  // Bun replaces a closed standard descriptor with the null device, but marks that close-on-exec too.
+  for (const fd of [0, 1, 2, ...inheritedFds()]) libc.fcntl(fd, setFdFlags, 0);
 
   const actions = new Uint8Array(structBytes);
   libc.posix_spawn_file_actions_init(actions);

@@ -28,7 +28,8 @@ export function keepOutputsBlocking(): void {
 }
 
 /**
- * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE or any other write error.
+ * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE, and on any other error of
+ * stdout. Other errors of stderr only lose the text, so that a log on a full disk cannot fail a backup.
  */
 export function writeAll(fd: 1 | 2, data: string | Uint8Array): void {
   const bytes = typeof data === "string" ? Buffer.from(data) : data;
@@ -39,7 +40,9 @@ export function writeAll(fd: 1 | 2, data: string | Uint8Array): void {
       const { code } = error as NodeJS.ErrnoException;
       if (code === "EPIPE") process.exit(brokenPipeStatus);
       if (code !== "EAGAIN") {
-        if (fd === 1) writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
+        if (fd === 2) return;
+
+        writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
         process.exit(1);
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryMs);

@@ -95,6 +95,18 @@ describe("a tool in a shell script", needsLinux, () => {
     assert.equal(shell(`${closedPipe}; etclite utl version >&4; echo $?`), "141\n");
   });
 
+  it("does its work if its error output is on a full disk", () => {
+    const output = shell("etclite ctl snapshot save saved.db >/dev/null 2>/dev/full; echo $?; ls saved.db*");
+    assert.equal(output, "0\nsaved.db\n");
+  });
+
+  it("gives a command the null device in place of a closed standard descriptor", needsBun, () => {
+    const command = "sh -c 'for fd in 0 1 2; do test -c /proc/$$/fd/$fd || exit 1; done' <&- >&- 2>&-";
+    for (const tool of ["ctl lock name", "run"]) {
+      assert.equal(shell(`etclite ${tool} -- ${command}; echo $?`), "0\n", tool);
+    }
+  });
+
   it("passes its inherited descriptors to a command, and none of its own", needsBun, () => {
     const list = "sh -c 'ls /proc/$$/fd; true' 3>/dev/null 20</dev/null";
     for (const tool of ["ctl lock name", "run"])
