@@ -1,5 +1,5 @@
 /**
- * A member's local record of the last upload that it knows of, in `member/backup-position`: its own or a peer's. It identifies the
+ * A member's local record of the last upload that it knows of, in the file `backup-position`: its own or a peer's. It identifies the
  * member's history when the WAL does not reach back to the end of the backup. Without it the member starts a separate history.
  */
 

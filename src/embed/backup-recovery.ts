@@ -21,7 +21,7 @@ import { supervise, type TaskControl } from "../replication/raft/auto/supervise.
 import type { VoterData } from "../replication/raft/bootstrap.ts";
 import { type HistoryState, readHistoryState } from "../server/datadir/history-state.ts";
 import { findOperations, takeInventory } from "../server/datadir/inventory.ts";
-import { dirsOf, type MemberDirs, memberDirOf, mountableDirsOf } from "../server/datadir/layout.ts";
+import { dirsOf, type MemberDirs, mountableDirsOf, storesDirOf } from "../server/datadir/layout.ts";
 import { recordForcedStart } from "../server/datadir/open-data.ts";
 import { checkStopped, setMemberAside } from "../server/datadir/quarantine.ts";
 import { type AutomaticRestore, timelineSettingsOf } from "./backups.ts";
@@ -161,7 +161,7 @@ export class BackupRecovery {
     if ("reason" in result) return result;
 
     // The setting applies only to the data that it first finds.
-    if (config.forceNewCluster) await recordForcedStart(memberDirOf(this.#dirs.dataDir), "forced");
+    if (config.forceNewCluster) await recordForcedStart(storesDirOf(this.#dirs.dataDir), "forced");
 
     const details = {
       target: backupTo,
@@ -203,9 +203,9 @@ export class BackupRecovery {
 
   /** Runs `task` until an operator has replaced or chosen the member's data. */
   async #whileUnchanged<Result>(run: Task<Result>): Promise<Supervised<Result>> {
-    const { member, storeId } = await takeInventory(this.#dirs);
+    const { stores, storeId } = await takeInventory(this.#dirs);
     const chosenGeneration = async () => {
-      const state = await readHistoryState(member).catch(() => undefined);
+      const state = await readHistoryState(stores).catch(() => undefined);
       return state?.kind === "new generation" ? state.generation.id : undefined;
     };
     const generationBefore = await chosenGeneration();

@@ -24,7 +24,7 @@ import { systemClock } from "../lib/runtime/system-clock.ts";
 import { backupHistoryOf } from "../recovery/backup-history.ts";
 import type { MemberHooks } from "../recovery/host.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
-import { memberDirOf, names } from "../server/datadir/layout.ts";
+import { names, storesDirOf } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import type { BackupRecords } from "../server/trust/trust-sync.ts";
 import { formatId } from "../state/membership/member.ts";
@@ -190,10 +190,10 @@ async function startWriter(
     },
     log: server.log,
     points: new RecoveryPointsFile(
-      textFileAt(join(memberDirOf(resolve(config.dataDir)), names.recoveryPoints)),
+      textFileAt(join(storesDirOf(config.dataDir), names.recoveryPoints)),
       `${memberId} in ${clusterId}`,
     ),
-    position: textFileAt(join(memberDirOf(resolve(config.dataDir)), names.backupPosition)),
+    position: textFileAt(join(storesDirOf(config.dataDir), names.backupPosition)),
     history: backupHistoryOf({ config, target, server, hooks }),
     peerPositions: () => peerPositions(server, peerPort),
     member: { clusterId, memberId, ...timelineSettingsOf(config) },

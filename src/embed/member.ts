@@ -24,7 +24,7 @@ import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
 import { recordBump } from "../server/datadir/history-state.ts";
-import { memberDirOf } from "../server/datadir/layout.ts";
+import { storesDirOf } from "../server/datadir/layout.ts";
 import type { MemoryVolume } from "../server/datadir/memory-volume.ts";
 import { type DataDir, openData, openExistingData, recordForcedStart } from "../server/datadir/open-data.ts";
 import { noPeers } from "../server/peers.ts";
@@ -312,7 +312,7 @@ async function openServer(startup: Startup, options: RaftServerOptions): Promise
   shutdown.defer(() => witness?.close());
   const witnessStore = witness ?? startup.witnessStore;
   const claimFile =
-    options.walFiles && (await openClaimFile(options.walFiles.disk, memberDirOf(config.dataDir)));
+    options.walFiles && (await openClaimFile(options.walFiles.disk, storesDirOf(config.dataDir)));
   const server = await (startup.shared?.createServer ?? createRaftServer)({
     ...options,
     witnessStore,
@@ -381,7 +381,7 @@ function serverOptions(
   backups: Backups | undefined,
 ): RaftServerOptions {
   const metrics = createServerMetrics(registry);
-  const { memberDir } = data;
+  const { storesDir } = data;
   const onSync = (seconds: number) => metrics.walFsyncSeconds.observe(seconds);
   return {
     settings: {
@@ -392,10 +392,10 @@ function serverOptions(
     },
     identity: auto?.identity,
     validate: auto && peerPort && ((local, isForced) => auto.validate(local, peerPort.finder, isForced)),
-    ...(memberDir !== undefined && {
+    ...(storesDir !== undefined && {
       checkBackup: hooks.beforeRaft,
-      onBump: (made) => recordBump(memberDir, made),
-      onForce: (state) => recordForcedStart(memberDir, state),
+      onBump: (made) => recordBump(storesDir, made),
+      onForce: (state) => recordForcedStart(storesDir, state),
     }),
     clock: faults?.clock ?? systemClock,
     logger,

@@ -1,7 +1,6 @@
 /** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
 
 import { randomInt } from "node:crypto";
-import { resolve } from "node:path";
 import { SnapshotDir } from "../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../config/config.ts";
 import type { ClusterId } from "../lib/ids.ts";
@@ -17,7 +16,7 @@ import { createSharedLogMetrics, type SharedLogMetrics } from "../replication/sh
 import { openLogStore } from "../replication/shared/open-store.ts";
 import { DivergedError, RestartError } from "../replication/shared/restart-error.ts";
 import { storeNames } from "../replication/shared/store-monitor.ts";
-import { memberDirOf } from "../server/datadir/layout.ts";
+import { storesDirOf } from "../server/datadir/layout.ts";
 import { type DataDir, openData } from "../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../server/datadir/quarantine.ts";
 import { checkLogKind, type SharedLogMarker, writeMarker } from "../server/datadir/shared-log-marker.ts";
@@ -54,7 +53,7 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
 
   // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
   if (marker !== undefined && options.restartCause instanceof DivergedError)
-    await writeMarker(memberDirOf(resolve(config.dataDir)), {
+    await writeMarker(storesDirOf(config.dataDir), {
       ...marker,
       lostPosition: options.restartCause.lostPosition,
     });
@@ -136,7 +135,7 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
     });
 
     const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
-    const mark = async (changed: SharedLogMarker) => data.memberDir && writeMarker(data.memberDir, changed);
+    const mark = async (changed: SharedLogMarker) => data.storesDir && writeMarker(data.storesDir, changed);
     await mark({ ...marker, lostPosition });
 
     // If the marker stays, the next start repeats a request that has no further effect.

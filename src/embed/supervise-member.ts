@@ -25,7 +25,7 @@ import {
   writeHistoryState,
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
-import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
@@ -94,7 +94,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly signal: AbortSignal;
   readonly #options: SuperviseOptions;
   readonly #members: MemberList;
-  readonly #memberDir: string;
+  readonly #storesDir: string;
   /** Undefined without `--backup-to`. The loop then takes no step that needs it. */
   readonly #backup: BackupRecovery | undefined;
   /** The configuration with the ports that were bound. */
@@ -109,7 +109,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     this.signal = options.signal;
     this.#options = options;
     this.#members = members;
-    this.#memberDir = memberDirOf(dirsOf(options.config).dataDir);
+    this.#storesDir = storesDirOf(options.config.dataDir);
     this.#backup = backup;
     this.#boundConfig = options.config;
   }
@@ -169,15 +169,15 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   async readHistory() {
-    const history = await readHistoryState(this.#memberDir);
+    const history = await readHistoryState(this.#storesDir);
     if (this.#backup !== undefined) return { history, backup: "configured" } as const;
 
-    const hadBackup = await exists(join(this.#memberDir, names.backupPosition));
+    const hadBackup = await exists(join(this.#storesDir, names.backupPosition));
     return { history, backup: hadBackup ? "former" : "none" } as const;
   }
 
   writeHistory(history: HistoryState): Promise<void> {
-    return writeHistoryState(this.#memberDir, history);
+    return writeHistoryState(this.#storesDir, history);
   }
 
   askBackup(data: VoterData, history: HistoryState, signal: AbortSignal) {
@@ -188,13 +188,13 @@ class MemberHost implements RecoveryHost<RunningMember> {
     this.logger
       .at("datadir")
       .warn("applying --force-new-cluster to the restored data, because no peer responds");
-    return rm(join(this.#memberDir, names.forced), { force: true });
+    return rm(join(this.#storesDir, names.forced), { force: true });
   }
 
   forceRefusal(): Error {
     return new Error(
       `--force-new-cluster was ignored, because it may be left over from an earlier recovery, and no other voter has responded for ${forcedAgainWaitMs / 1000} s. ` +
-        `If the peers are lost, force again: delete ${join(this.#memberDir, names.forced)} and restart. To wait for them, remove the flag`,
+        `If the peers are lost, force again: delete ${join(this.#storesDir, names.forced)} and restart. To wait for them, remove the flag`,
     );
   }
 
@@ -256,7 +256,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     }
 
     const waysOut = describeWaysOut(waysOutOfStale(this.#config));
-    return new Error(`the backup has writes that ${this.#memberDir} lacks: ${reason}; ${waysOut}`);
+    return new Error(
+      `the backup has writes that ${memberDirOf(dirsOf(this.#config).dataDir)} lacks: ${reason}; ${waysOut}`,
+    );
   }
 }
 

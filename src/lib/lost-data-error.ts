@@ -7,5 +7,6 @@ export class LostDataError extends BootstrapError {}
 export const missingWalError = (database: string, walDir = "its directory"): LostDataError =>
   new LostDataError(
     `${database} has been in use, but its WAL is missing from ${walDir}: mount the WAL's disk, or specify its directory with ` +
-      "--wal-dir. If the WAL is gone, replace this member if its cluster has a quorum, or else start it once with --force-new-cluster",
+      "--wal-dir. If the WAL is gone, replace this member if its cluster has a quorum, or else start it once with --force-new-cluster. " +
+      "To start without data, empty both member/snap and the WAL's directory",
   );

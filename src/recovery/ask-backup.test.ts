@@ -9,7 +9,7 @@ import { link, TestBackup } from "../backup/testing/test-backup.ts";
 import { configFromObject } from "../config/from-object.ts";
 import type { VoterData } from "../replication/raft/bootstrap.ts";
 import { inSync } from "../server/datadir/history-state.ts";
-import { memberDirOf, names } from "../server/datadir/layout.ts";
+import { names, storesDirOf } from "../server/datadir/layout.ts";
 import { compareAtStart } from "./ask-backup.ts";
 import { soleVoter } from "./testing/examples.ts";
 
@@ -23,8 +23,8 @@ async function verdict(
   data: Partial<VoterData>,
 ): Promise<string> {
   const dataDir = mkdtempSync(join(root, "data-"));
-  mkdirSync(memberDirOf(dataDir));
-  writeFileSync(join(memberDirOf(dataDir), names.backupPosition), encodePosition(position));
+  mkdirSync(storesDirOf(dataDir), { recursive: true });
+  writeFileSync(join(storesDirOf(dataDir), names.backupPosition), encodePosition(position));
 
   const query = { config: configFromObject({ dataDir }), target, history: inSync };
   const found = await compareAtStart(query, { ...soleVoter, ...data }, new AbortController().signal);

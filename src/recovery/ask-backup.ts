@@ -13,7 +13,7 @@ import { readState } from "../lib/runtime/read-state.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import type { VoterData } from "../replication/raft/bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
-import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import { names, storesDirOf } from "../server/datadir/layout.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { Comparison } from "./facts.ts";
 
@@ -30,7 +30,7 @@ const emptyTarget = "the target is empty";
 
 /** A missing or corrupt file gives an empty position. */
 export async function readPosition(config: Config): Promise<BackupPosition> {
-  const path = join(memberDirOf(dirsOf(config).dataDir), names.backupPosition);
+  const path = join(storesDirOf(config.dataDir), names.backupPosition);
   return (await readState(nodeDisk, path, decodePosition)).value ?? {};
 }
 

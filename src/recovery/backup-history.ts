@@ -6,7 +6,7 @@ import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
 import { nodeDisk } from "../lib/runtime/disk.ts";
 import { inSync, readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
-import { dirsOf, memberDirOf, names } from "../server/datadir/layout.ts";
+import { names, storesDirOf } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { compareBeforeUpload, readPosition } from "./ask-backup.ts";
 import type { MemberHooks } from "./host.ts";
@@ -24,11 +24,11 @@ export function backupHistoryOf({
   server,
   hooks,
 }: BackedUpMember): NonNullable<BackupDependencies["history"]> {
-  const memberDir = memberDirOf(dirsOf(config).dataDir);
-  const clear = () => writeHistoryState(memberDir, inSync);
+  const storesDir = storesDirOf(config.dataDir);
+  const clear = () => writeHistoryState(storesDir, inSync);
 
   const beforeUpload = async () => {
-    const history = await readHistoryState(memberDir);
+    const history = await readHistoryState(storesDir);
     if (history.kind === "in sync") return false;
 
     // The start has risen above the other history, which stays in the backup.
@@ -51,7 +51,7 @@ export function backupHistoryOf({
     });
     if (generation !== undefined) {
       const position = encodePosition({ target: (await readPosition(config)).target, generation });
-      await replaceFile(nodeDisk, memberDir, names.backupPosition, position);
+      await replaceFile(nodeDisk, storesDir, names.backupPosition, position);
     }
 
     await clear();

@@ -28,7 +28,7 @@ const uses: Record<string, (site: MemberWithBackup) => Promise<unknown>> = {
 
 /** Writes SQLite's `user_version`, and returns the previous one. */
 function setFormat({ dataDir }: MemberWithBackup, format: number): number {
-  const file = join(dataDir, "member", "store", "store.db");
+  const file = join(dataDir, "member", "snap", "etclite", "store", "store.db");
   const bytes = readFileSync(file);
   const previous = bytes.readUInt32BE(60);
   bytes.writeUInt32BE(format, 60);
@@ -64,23 +64,26 @@ describe("a data directory", () => {
     assert.deepEqual(await keysOf(etcd), ["kept"]);
   });
 
-  it("is rejected until a WAL in member/log is moved, with or without a database", limits, async () => {
-    const site = new MemberWithBackup(root);
-    await site.write(["kept"]);
-    const inMember = (name: string) => join(site.dataDir, "member", name);
-    const remedy = /log contains a WAL, which this version expects in .*wal: move/;
+  it(
+    "is rejected while its database, or any file that describes it, is directly in member",
+    limits,
+    async () => {
+      const site = new MemberWithBackup(root);
+      await site.write(["kept"]);
+      const member = join(site.dataDir, "member");
+      const stores = join(member, "snap", "etclite");
+      const remedy = /has an unsupported layout.*move everything except snap, wal and lock into .*etclite/;
 
-    renameSync(inMember("wal"), inMember("log"));
-    await assertAllRejected(site, remedy);
+      for (const names of [readdirSync(stores), ["store"], ["id"], ["backup-position"]]) {
+        for (const name of names) renameSync(join(stores, name), join(member, name));
+        await assertAllRejected(site, remedy);
+        for (const name of names) renameSync(join(member, name), join(stores, name));
+      }
 
-    renameSync(inMember("store"), join(site.dir, "store"));
-    await assert.rejects(site.start({ recovery: "automatic" }), remedy);
-    renameSync(join(site.dir, "store"), inMember("store"));
-
-    renameSync(inMember("log"), inMember("wal"));
-    await using etcd = await site.start();
-    assert.deepEqual(await keysOf(etcd), ["kept"]);
-  });
+      await using etcd = await site.start();
+      assert.deepEqual(await keysOf(etcd), ["kept"]);
+    },
+  );
 });
 
 describe("a backup in an unknown format", () => {

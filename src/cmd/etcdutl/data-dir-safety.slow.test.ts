@@ -242,7 +242,7 @@ describe("a restore with --config-file", () => {
     await mustUtl(...(await restoreArgs()), "--config-file", file);
     const { nodeId } = decodeLogMetadata((await verifyWal(walDir)).metadata);
     assert.equal(nodeId, initialMembers(cluster, "blue").find(({ name }) => name === "b")?.id);
-    assert.ok(existsSync(join(dataDir, "member", "store")));
+    assert.ok(existsSync(join(dataDir, "member", "snap", "etclite", "store")));
     for (const name of readdirSync(home, { recursive: true, encoding: "utf8" })) {
       assert.equal(statSync(join(home, name)).uid, statSync(home).uid, name);
     }

@@ -138,7 +138,7 @@ async function describeLoaded(
 ): Promise<StartDescription> {
   const loaded: Facts = {
     ...initialFacts(policyOf(config), { state: "loaded", data }),
-    history: await readHistoryState(found.member),
+    history: await readHistoryState(found.stores),
     backup: config.backupTo === "" ? { state: "disabled", wasUsed: false } : { state: "unasked" },
   };
   const first = decide(loaded);

@@ -6,6 +6,7 @@ import {
   readHistoryState,
   writeHistoryState,
 } from "../../server/datadir/history-state.ts";
+import type { Inventory } from "../../server/datadir/inventory.ts";
 import { recordForcedStart } from "../../server/datadir/open-data.ts";
 import { lockStopped } from "../../server/datadir/open-stopped.ts";
 import type { CommandCall } from "../flags/command.ts";
@@ -16,7 +17,7 @@ export async function keepData({ flags, output }: CommandCall): Promise<number> 
   try {
     // A member that waits holds the lock briefly whenever it compares again.
     const locked = await lockStopped(dataDir, undefined, flags.durationMs("timeout"));
-    const kept = keep(locked.found.member, flags.bool("force-new-cluster"));
+    const kept = keep(locked.found, flags.bool("force-new-cluster"));
     const backupRevision = await kept.finally(locked.release);
 
     output.out(
@@ -30,8 +31,8 @@ export async function keepData({ flags, output }: CommandCall): Promise<number> 
 }
 
 /** Resolves with the revision that the next start rises above. */
-async function keep(member: string, isForced: boolean): Promise<number> {
-  const state = await readHistoryState(member);
+async function keep({ member, stores }: Inventory, isForced: boolean): Promise<number> {
+  const state = await readHistoryState(stores);
 
   // The command was interrupted, or is repeated.
   const wasKept = state.kind === "new generation" && state.generation.backupRevision > 0;
@@ -48,9 +49,9 @@ async function keep(member: string, isForced: boolean): Promise<number> {
   }
 
   // The marker comes first. Chosen data that still had peers would issue the backup's revisions again.
-  if (!state.isSoleVoter) await recordForcedStart(member, "forcing");
+  if (!state.isSoleVoter) await recordForcedStart(stores, "forcing");
 
   const { backupRevision } = state.staleness;
-  await writeHistoryState(member, newGeneration(newGenerationId(), backupRevision));
+  await writeHistoryState(stores, newGeneration(newGenerationId(), backupRevision));
   return backupRevision;
 }

@@ -12,7 +12,13 @@ import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
 import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";
 import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";
-import { memberDirOf, names, quarantinePrefix, stagingNames } from "../../server/datadir/layout.ts";
+import {
+  memberDirOf,
+  names,
+  quarantinePrefix,
+  stagingNames,
+  storesDirIn,
+} from "../../server/datadir/layout.ts";
 import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
 import {
   certificateRow,
@@ -49,7 +55,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
     path: snapshotPath,
     "wal-dir": options.walDir ?? walDirIn(memberDirOf(dataDir)),
     "data-dir": dataDir,
-    "store-dir": join(memberDirOf(dataDir), names.database),
+    "store-dir": join(storesDirIn(memberDirOf(dataDir)), names.database),
   };
   logger.info("restoring snapshot", paths);
   let imported: RestoredSnapshot | undefined;

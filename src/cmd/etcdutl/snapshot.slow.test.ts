@@ -139,7 +139,11 @@ describe("etcdutl snapshot restore", () => {
     );
     assert.deepEqual(readdirSync(dir), ["member"]);
 
-    const backend = await openBackend({ kind: "sqlite", dir: join(dir, "member", "store"), sync: false });
+    const backend = await openBackend({
+      kind: "sqlite",
+      dir: join(dir, "member", "snap", "etclite", "store"),
+      sync: false,
+    });
     const test = await startTestServer({
       backend,
       hasWal: true,
@@ -172,7 +176,11 @@ describe("etcdutl snapshot restore", () => {
       ...["--initial-cluster-token", "etcd-cluster-1"],
     );
     assert.equal(status, 0, err);
-    const backend = await openBackend({ kind: "sqlite", dir: join(dir, "member", "store"), sync: false });
+    const backend = await openBackend({
+      kind: "sqlite",
+      dir: join(dir, "member", "snap", "etclite", "store"),
+      sync: false,
+    });
     const rows = backend.meta("members", undefined, 10);
     // The result of the same command with etcdutl 3.7.4.
     const expected = [
@@ -228,13 +236,11 @@ describe("etcdutl snapshot restore", () => {
       walDir,
     );
     assert.equal(status, 0, err);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), [
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["lock", "snap", "wal"]);
+    assert.deepEqual(readdirSync(join(dir, "member", "snap", "etclite")).sort(), [
       "history.json",
       "id",
-      "lock",
-      "snap",
       "store",
-      "wal",
     ]);
     assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
   });
@@ -300,7 +306,11 @@ describe("etcdutl snapshot restore", () => {
       ...bump,
     );
     assert.equal(status, 0, err);
-    const backend = await openBackend({ kind: "sqlite", dir: join(dir, "member", "store"), sync: false });
+    const backend = await openBackend({
+      kind: "sqlite",
+      dir: join(dir, "member", "snap", "etclite", "store"),
+      sync: false,
+    });
     const store = new MvccStore({ backend, leases: { has: () => true } });
     assert.equal(store.revision, 1006);
     assert.equal(store.get(Buffer.from("a"))?.modRevision, 5);

@@ -66,7 +66,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
   const dir = join(root, `data-${made++}`);
   const member = join(dir, "member");
   mkdirSync(member, { recursive: true });
-  const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
+  const backend = await openBackend({ kind: "sqlite", dir: join(member, "snap", "etclite", "store") });
   const maker = fillHistory(new HistoryBuilder());
   maker.meta("members", "2a", '{"id":42,"peerURLs":["http://m:2380"],"name":"m"}');
   maker.meta("meta", "confState", confState ?? '{"voters":[42],"auto_leave":false}');
@@ -114,7 +114,9 @@ describe("utl check", () => {
 
   it("finds the backend after a leader's snapshot was installed", async () => {
     const dir = await stopped();
-    const [store, second] = ["store", "store.2"].map((name) => join(dir, "member", name)) as [string, string];
+    const [store, second] = ["store", "store.2"].map((name) =>
+      join(dir, "member", "snap", "etclite", name),
+    ) as [string, string];
     renameSync(store, second);
     assert.match((await utl("check", "--data-dir", dir)).out, /^no problems found\n$/m);
     writeFileSync(`${second}.unfinished`, "");
@@ -126,7 +128,7 @@ describe("utl check", () => {
 
   it("does not modify the WAL or the backend", async () => {
     const dir = await stopped();
-    const store = join(dir, "member", "store", "store.db");
+    const store = join(dir, "member", "snap", "etclite", "store", "store.db");
     const before = [readFileSync(store), readFileSync(logFile(dir))];
     await utl("check", "--data-dir", dir);
     assert.deepEqual([readFileSync(store), readFileSync(logFile(dir))], before);
@@ -145,7 +147,7 @@ describe("utl check", () => {
 
   it("reports the row of backend corruption", async () => {
     const dir = await stopped();
-    const path = join(dir, "member", "store", "store.values");
+    const path = join(dir, "member", "snap", "etclite", "store", "store.values");
     // Free blocks may contain stale copies of the same bytes.
     const copies = [...readFileSync(path, "latin1").matchAll(/x{500}/g)];
     assert.ok(copies.length > 0);
@@ -222,7 +224,7 @@ describe("utl check", () => {
 describe("utl defrag", () => {
   it("shrinks the backend file and preserves its contents", async () => {
     const dir = await stopped();
-    const store = join(dir, "member", "store");
+    const store = join(dir, "member", "snap", "etclite", "store");
     const backend = await openBackend({ kind: "sqlite", dir: store });
     const maker = new HistoryBuilder();
     // Skip the history that the backend already contains.
@@ -285,7 +287,7 @@ describe("utl run as root on another user's directory", () => {
     for (const argv of [["check", "--data-dir"], ["defrag", "--data-dir"], ["hashkv"]]) {
       const dir = await stopped();
       for (const end of ["-wal", "-shm"])
-        rmSync(join(dir, "member", "store", `store.db${end}`), { force: true });
+        rmSync(join(dir, "member", "snap", "etclite", "store", `store.db${end}`), { force: true });
       chownAll(dir);
       const { status, err } = await utl(...argv, dir);
       assert.equal(status, 0, err);

@@ -24,7 +24,7 @@ import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import type { SupervisedTask } from "../../replication/raft/auto/supervise.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
-import { memberDirOf, names } from "../../server/datadir/layout.ts";
+import { names, storesDirOf } from "../../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { membersFileOf, recordsMembers } from "../../server/known-members.ts";
@@ -102,7 +102,7 @@ function networkHostOf({ config, logger, signal, isTargetEmpty, isUnlisted }: Au
     record:
       config.storageBackend === "memory"
         ? memoryRecord(createNonce())
-        : recordFile(() => nodeDisk, memberDirOf(dataDir), names.bootstrapRecord, createNonce),
+        : recordFile(() => nodeDisk, storesDirOf(dataDir), names.bootstrapRecord, createNonce),
     clock: systemClock,
     logger: logger.at("bootstrap"),
     isStopped: () => signal?.aborted === true,

@@ -22,11 +22,11 @@ export async function openWitnessStore(config: Config): Promise<OnDemandStore> {
 }
 
 /** A corrupt file counts as missing. */
-export async function openClaimFile(disk: Disk, memberDir: string): Promise<ClaimFile> {
-  const { value } = await readState(disk, `${memberDir}/${names.soloClaim}`, parseClaim);
+export async function openClaimFile(disk: Disk, storesDir: string): Promise<ClaimFile> {
+  const { value } = await readState(disk, `${storesDir}/${names.soloClaim}`, parseClaim);
   return {
     initial: value,
-    save: (claim) => replaceFile(disk, memberDir, names.soloClaim, encodeState(claim)),
+    save: (claim) => replaceFile(disk, storesDir, names.soloClaim, encodeState(claim)),
   };
 }
 

@@ -69,13 +69,19 @@ describe("an etcd data directory", () => {
     const dir = await etcdDir("plain");
     const before = filesIn(dir);
     await adoptEtcdDataDir(dir, undefined, logger);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store", "wal"]);
-    assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "wal"]);
+    assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [
+      raftSnapshot,
+      "db",
+      "db.etcd",
+      "etclite",
+    ]);
     await assertConverted(dir);
     await adoptEtcdDataDir(dir, undefined, logger); // a second call changes nothing
     await assertConverted(dir);
     // Follow the rollback instructions in the guard file.
-    for (const name of ["store", "wal/etclite"]) rmSync(join(dir, "member", name), { recursive: true });
+    for (const name of ["snap/etclite", "wal/etclite"])
+      rmSync(join(dir, "member", name), { recursive: true });
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     assert.deepEqual(filesIn(dir), before);
   });
@@ -89,7 +95,7 @@ describe("an etcd data directory", () => {
     await assertConverted(dir, walDir);
     const after = filesIn(walDir);
     for (const [name, bytes] of before) assert.equal(after.get(name), bytes);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store"]);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap"]);
   });
 
   it("keeps the backend and the WAL on their symlinked disks", { timeout }, async () => {
@@ -135,7 +141,12 @@ describe("an etcd data directory", () => {
       } else ends.add(done ? "done" : "etclite");
       await adoptEtcdDataDir(dir, undefined, logger);
       await assertConverted(dir);
-      assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
+      assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [
+        raftSnapshot,
+        "db",
+        "db.etcd",
+        "etclite",
+      ]);
       rmSync(dir, { recursive: true });
     }
     assert.deepEqual([...ends], ["etcd's", "etclite", "done"]);
@@ -144,11 +155,14 @@ describe("an etcd data directory", () => {
   it("has leftovers removed durably before the import marker", { timeout }, async () => {
     const dir = await etcdDir("left");
     const member = join(dir, "member");
-    for (const name of ["store", "wal/etclite"]) mkdirSync(join(member, name));
+    for (const name of ["snap/etclite/store", "wal/etclite"])
+      mkdirSync(join(member, name), { recursive: true });
     writeFileSync(`${databaseOf(dir)}.importing`, "");
     const { remove, syncDir } = nodeDisk;
     /** The directory entries that would survive a power failure. */
-    const onDisk = new Map([member, join(member, "wal")].map((path) => [path, readdirSync(path)]));
+    const onDisk = new Map(
+      [join(member, "snap", "etclite"), join(member, "wal")].map((path) => [path, readdirSync(path)]),
+    );
     let found: string[] | undefined;
     nodeDisk.syncDir = async (path) => {
       await syncDir(path);
@@ -163,7 +177,7 @@ describe("an etcd data directory", () => {
     } finally {
       Object.assign(nodeDisk, { remove, syncDir });
     }
-    assert.deepEqual(found?.filter((name) => !name.endsWith(".wal")).sort(), ["snap", "wal"]);
+    assert.deepEqual(found?.filter((name) => !name.endsWith(".wal")).sort(), []);
     await assertConverted(dir);
   });
 
@@ -183,6 +197,15 @@ describe("an etcd data directory", () => {
     const before = filesIn(dir);
     await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /^Error|EtcdWalError/);
     assert.deepEqual(filesIn(dir), before);
+  });
+
+  it("keeps quarantined data if its import fails", { timeout }, async () => {
+    const dir = await etcdDir("quarantine");
+    const kept = join(dir, "member", "snap", "etclite", "lost-20261223T190000Z");
+    mkdirSync(kept, { recursive: true });
+    rmSync(join(dir, "member", "wal"), { recursive: true });
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no etcd WAL/);
+    assert.ok(existsSync(kept));
   });
 
   it("is rejected and unchanged if its WAL is missing", async () => {
@@ -219,10 +242,10 @@ describe("an etcd data directory", () => {
   });
 
   it("names only the directories that have etclite's data", { timeout }, async () => {
-    for (const own of ["store.2", join("wal", "etclite")]) {
+    for (const own of ["snap", "wal"]) {
       const dir = await etcdDir(`mixed-${own.length}`);
-      const path = join(dir, "member", own);
-      mkdirSync(path);
+      const path = join(dir, "member", own, "etclite");
+      mkdirSync(join(path, "store.2"), { recursive: true });
 
       const namesPath = ({ message }: Error) => message.includes(`of both etclite (${path}) and etcd`);
       await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), namesPath);
@@ -232,12 +255,12 @@ describe("an etcd data directory", () => {
   it("does not replace existing etclite data", { timeout }, async () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");
-    mkdirSync(join(member, "store"));
+    mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
     await assert.rejects(
       adoptEtcdDataDir(dir, undefined, logger),
       /contains data of both etclite .* and etcd/,
     );
-    assert.deepEqual(readdirSync(member).sort(), ["snap", "store", "wal"]);
+    assert.deepEqual(readdirSync(member).sort(), ["snap", "wal"]);
     // An etcd that failed at startup left no data to conflict with. etclite's WAL may be in a separate
     // directory.
     const walDir = join(root, "mixed-wal");
@@ -245,7 +268,7 @@ describe("an etcd data directory", () => {
     writeFileSync(databaseOf(dir), databaseBytes([{ name: "meta", rows: [] }]));
     await adoptEtcdDataDir(dir, walDir, logger);
     assert.ok(!(await isEtcdMember(member)));
-    assert.deepEqual(readdirSync(member).sort(), ["snap", "store"]);
+    assert.deepEqual(readdirSync(member).sort(), ["snap"]);
   });
 });
 

@@ -11,7 +11,7 @@
  * the next start removes. A crash after it leaves a complete conversion.
  */
 
-import { link, rm, stat } from "node:fs/promises";
+import { link, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
@@ -32,7 +32,7 @@ import { databaseNames, etcliteSubdir, memberDirOf, names, resolveDataPaths } fr
 
 interface Takeover {
   readonly from: EtcdPaths;
-  /** The parent directory of etclite's backends. Created unless it is `member`. */
+  /** The directory to create for etclite's database. */
   readonly stores: string;
   /** The directory to create for etclite's WAL. */
   readonly log: string;
@@ -61,7 +61,8 @@ export async function adoptEtcdDataDir(
   if (!(await isEtcdMember(member))) return;
 
   const databases = databaseNames.map((name) => join(stores, name));
-  const ownDirs = await existing([...databases, takeover.log]);
+  const hasDatabase = (await existing(databases)).length > 0;
+  const ownDirs = [...(hasDatabase ? [stores] : []), ...(await existing([takeover.log]))];
   const hasEtcliteData = ownDirs.length > 0;
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
   const from = hasEtcliteData && log === walDir ? { member, wal: walDirIn(member) } : takeover.from;
@@ -138,7 +139,7 @@ async function hasCommitted(member: string): Promise<boolean> {
 }
 
 async function removeLeftovers({ from: { member }, stores, log }: Takeover): Promise<void> {
-  const store = stores === member ? join(stores, names.database) : stores;
+  const store = join(stores, names.database);
   const guardFile = tempGuardPath(databaseIn(member));
 
   for (const path of [log, store, guardFile]) {
@@ -152,6 +153,9 @@ async function removeLeftovers({ from: { member }, stores, log }: Takeover): Pro
     await rm(path, { recursive: true, force: true });
     await nodeDisk.syncDir(dirname(path));
   }
+
+  // The directory stays if it has quarantined data.
+  await rmdir(stores).catch(() => {});
 }
 
 /** Atomically replaces etcd's database with the guard file, and returns the database's new path. */

@@ -6,7 +6,7 @@ import { after, describe, it } from "node:test";
 import { BackendIoError } from "../../storage/backend/errors.ts";
 import { withSpaceFor } from "./copy-space.ts";
 import { takeInventory } from "./inventory.ts";
-import { memberDirOf, names, quarantinePrefix } from "./layout.ts";
+import { names, quarantinePrefix, storesDirOf } from "./layout.ts";
 
 const MB = 1_000_000;
 const root = mkdtempSync(join(tmpdir(), "etclite-copy-"));
@@ -15,8 +15,8 @@ after(() => rmSync(root, { recursive: true, force: true }));
 /** A stopped member with a reserve of 1 MB, and a copy of 2 to 4 MB. */
 async function setUp(freeBytes: number) {
   const dataDir = mkdtempSync(join(root, "data-"));
-  const [reserve, kept] = [join(memberDirOf(dataDir), names.reserve), join(dataDir, `${quarantinePrefix}1`)];
-  for (const dir of [memberDirOf(dataDir), kept]) mkdirSync(dir);
+  const [reserve, kept] = [join(storesDirOf(dataDir), names.reserve), join(dataDir, `${quarantinePrefix}1`)];
+  for (const dir of [storesDirOf(dataDir), kept]) mkdirSync(dir, { recursive: true });
   writeFileSync(reserve, new Uint8Array(MB));
   const beside = await takeInventory({ dataDir, walDir: undefined });
   const copy = { purpose: "copy", dir: join(dataDir, "new"), bytesMin: 2 * MB, bytes: 4 * MB, beside };

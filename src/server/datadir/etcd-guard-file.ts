@@ -16,7 +16,7 @@ export const guardTitle = "This is an etclite data directory. etcd cannot use it
 const guardText = new TextEncoder().encode(`${guardTitle}
 
 member/snap/db is not a database. It occupies that path, so that etcd fails to start here instead of serving an empty store.
-etclite keeps its data in "store" and "wal". A failed etcd start does not affect that data.
+etclite keeps its data in member/snap/etclite and member/wal. A failed etcd start does not affect that data.
 A copy of this file is not a backup. To make one, run "etcdctl snapshot save".
 
 To migrate the current data to etcd, stop etclite and export it:
@@ -28,8 +28,8 @@ before 3.7, first read "Back to etcd (rollback)" in etclite's docs/operations/mi
 
 If this directory was migrated from etcd, the original database is member/snap/db.etcd, and etcd's WAL is unchanged.
 They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose
-entries that it has acknowledged. To revert a single-member cluster, move "store", "db" and the subdirectory "etclite" of the
-WAL directory elsewhere, rename db.etcd to db, and start etcd as before.
+entries that it has acknowledged. To revert a single-member cluster, move "db" and the subdirectories "etclite" of member/snap
+and of the WAL directory elsewhere, rename db.etcd to db, and start etcd as before.
 `);
 
 /** Larger than any guard file and smaller than any database, which has at least four pages. */
@@ -58,26 +58,16 @@ export async function isEtcdMember(member: string, hasOwnData = false): Promise<
 const isDirectory = async (path: string): Promise<boolean> => (await stat(path)).isDirectory();
 
 /**
- * A copy of `member/snap/db` restores an etcd member, so someone may expect the same of the guard file. Call this before `member` is
- * locked: a server creates the lock file before the guard, so the guard is never alone in a directory that etclite has used.
- * @throws Error if `member` has the guard file and nothing else.
+ * Whether `member/snap` has the guard file and nothing else. A server creates its own directory there first, so the file is a copy,
+ * or all that an operator has left.
  */
-export async function rejectLoneGuard(member: string): Promise<void> {
-  const hasOnly = async (dir: string, path: string) => {
-    const found = await nodeDisk.list(dir).catch((): string[] => []);
-    return found.length === 1 && found[0] === basename(path);
-  };
+export async function hasOnlyGuardFile(member: string): Promise<boolean> {
   const path = databaseIn(member);
-  const isAlone = (await hasOnly(member, snapDirIn(member))) && (await hasOnly(snapDirIn(member), path));
-  if (!isAlone) return;
+  const found = await nodeDisk.list(snapDirIn(member)).catch((): string[] => []);
+  if (found.length !== 1 || found[0] !== basename(path)) return false;
 
   const head = await readHead(path, guardTitle.length).catch(() => undefined);
-  if (new TextDecoder().decode(head) !== guardTitle) return;
-
-  throw new Error(
-    `${path} is a copy of etclite's placeholder, which contains no data: restore a snapshot from \`etcdctl snapshot save\`, ` +
-      `or copy the complete data directory. To start with an empty store, delete ${path}`,
-  );
+  return new TextDecoder().decode(head) === guardTitle;
 }
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */

@@ -25,7 +25,10 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 /** Exports a member. It has a hard state only if it has an `unapplied` entry. */
 async function exportOf(name: string, voters: readonly bigint[], unapplied?: Entry): Promise<void> {
   const dataDir = join(dir, `${name}-etclite`);
-  const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
+  const backend = await openBackend({
+    kind: "sqlite",
+    dir: join(dataDir, "member", "snap", "etclite", "store"),
+  });
   const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", `{"voters":[${voters}]}`);
   await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
   await backend.close();

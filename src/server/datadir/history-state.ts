@@ -96,24 +96,24 @@ export function afterBump(state: HistoryState, made: RevisionBump, generationId:
 }
 
 /** A missing or corrupt file means "in sync". */
-export async function readHistoryState(member: string): Promise<HistoryState> {
-  const { value } = await readState<HistoryState>(nodeDisk, join(member, names.historyState));
+export async function readHistoryState(storesDir: string): Promise<HistoryState> {
+  const { value } = await readState<HistoryState>(nodeDisk, join(storesDir, names.historyState));
   return value?.kind === undefined ? inSync : value;
 }
 
 /** Durable when it resolves. "In sync" removes the file, which needs no disk space. */
-export async function writeHistoryState(member: string, state: HistoryState): Promise<void> {
+export async function writeHistoryState(storesDir: string, state: HistoryState): Promise<void> {
   if (state.kind !== "in sync") {
-    await replaceFile(diskForOwner(member), member, names.historyState, encodeState(state));
+    await replaceFile(diskForOwner(storesDir), storesDir, names.historyState, encodeState(state));
     return;
   }
 
-  await rm(join(member, names.historyState), { force: true });
-  await nodeDisk.syncDir(member);
+  await rm(join(storesDir, names.historyState), { force: true });
+  await nodeDisk.syncDir(storesDir);
 }
 
 /** Call it before a bump that no comparison has preceded. */
-export async function recordBump(member: string, made: RevisionBump): Promise<void> {
-  const state = await readHistoryState(member);
-  await writeHistoryState(member, afterBump(state, made, newGenerationId()));
+export async function recordBump(storesDir: string, made: RevisionBump): Promise<void> {
+  const state = await readHistoryState(storesDir);
+  await writeHistoryState(storesDir, afterBump(state, made, newGenerationId()));
 }

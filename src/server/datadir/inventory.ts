@@ -1,13 +1,13 @@
 /** Finds out what a data directory contains, without changing it. The server and the offline tools decide from the result. */
 import { readdir, stat } from "node:fs/promises";
-import { join, sep } from "node:path";
+import { dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
 import { parseSegmentName } from "../../storage/wal/segment-name.ts";
-import { databaseIn, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
+import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
 import {
   type DataPaths,
   databaseNames,
@@ -21,6 +21,7 @@ import {
   type Operation,
   resolveDataPaths,
   stagingNames,
+  walPathInMember,
 } from "./layout.ts";
 import { readBinding, type WalBinding } from "./wal-binding.ts";
 
@@ -41,20 +42,22 @@ interface Database {
 export interface Inventory extends DataPaths, WalBinding {
   readonly dataDir: string;
   readonly member: string;
-  /** Everything directly in `member`, `stores` and `log`. */
+  /** Everything directly in `member`, `member/snap`, `stores` and `log`. */
   readonly entries: readonly Entry[];
   /** Operations that are running, have failed or were interrupted. */
   readonly operations: readonly Operation[];
   /** The complete databases. There are two for a short time after a leader's snapshot has arrived. */
   readonly databases: readonly Database[];
   readonly hasWal: boolean;
-  /** Whether the WAL's directory is inside that of the databases, so that it cannot be another member's. */
+  /** Whether the WAL's directory is inside `member`, so that it cannot be another member's. */
   readonly isWalInside: boolean;
   /** Whether a small file shows that a server has run here. */
   readonly hasRun: boolean;
   /** Whether this is the cache of a shared log, which has no WAL. */
   readonly isCache: boolean;
   readonly etcd: "none" | "data" | "converting" | "WAL only";
+  /** The state of `member/snap/db`. "alone": it is the guard file, and nothing is beside it. */
+  readonly guard: "missing" | "alone" | "present";
 }
 
 export const hasEntry = ({ entries }: Pick<Inventory, "entries">, name: string): boolean =>
@@ -69,22 +72,22 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
   const paths = await resolveDataPaths(dataDir, walDir);
 
   const entries: Entry[] = [];
-  const dirs = { member, ...paths };
-  for (const dir of new Set(Object.values(dirs))) {
+  for (const dir of new Set([member, dirname(paths.stores), paths.stores, paths.log])) {
     for (const name of await list(dir))
-      entries.push({ path: join(dir, name), name, kind: kindOf(dirs, dir, name) });
+      entries.push({ path: join(dir, name), name, kind: kindOf(paths, dir, name) });
   }
 
   const has = (path: string) => entries.some((entry) => entry.path === path);
   const complete = databaseNames
     .map((name) => join(paths.stores, name))
     .filter((dir) => has(dir) && !has(incompleteMarker(dir)));
-  const [operations, binding, record, databases, etcd] = await Promise.all([
+  const [operations, binding, record, databases, etcd, guard] = await Promise.all([
     findOperations(dataDir),
     readBinding(paths),
-    readState<BootstrapRecord>(nodeDisk, join(member, names.bootstrapRecord)),
+    readState<BootstrapRecord>(nodeDisk, join(paths.stores, names.bootstrapRecord)),
     Promise.all(complete.map(describeDatabase)),
     findEtcd(member, complete.length > 0),
+    findGuard(member),
   ]);
 
   const hasServerFile = entries.some(
@@ -92,16 +95,18 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
   );
   return {
     dataDir,
-    ...dirs,
+    member,
+    ...paths,
     ...binding,
     entries,
     databases,
     etcd,
+    guard,
     operations,
     hasWal: entries.some(({ kind, name }) => kind === "WAL" && parseSegmentName(name) !== undefined),
-    isWalInside: `${paths.log}${sep}`.startsWith(`${paths.stores}${sep}`),
+    isWalInside: walPathInMember({ dataDir, walDir }) !== undefined,
     hasRun: record.value?.hasRun === true || hasServerFile,
-    isCache: has(join(member, names.sharedLogMarker)),
+    isCache: has(join(paths.stores, names.sharedLogMarker)),
   };
 }
 
@@ -128,6 +133,11 @@ async function describeDatabase(dir: string): Promise<Database> {
   const at = files.indexOf(databaseFileName);
   const hasFile = at >= 0 && stats[at]?.size !== 0;
   return { dir, bytes, hasFile };
+}
+
+async function findGuard(member: string): Promise<Inventory["guard"]> {
+  if (!(await exists(databaseIn(member)))) return "missing";
+  return (await hasOnlyGuardFile(member)) ? "alone" : "present";
 }
 
 async function findEtcd(member: string, hasOwnData: boolean): Promise<Inventory["etcd"]> {

@@ -13,7 +13,7 @@ it("the design lists every name, with its kind", () => {
 });
 
 it("a renamed entry, or one in another directory, is foreign", () => {
-  const parents = { member: "member", stores: "member", log: "wal" };
-  for (const name of Object.values(names)) assert.equal(kindOf(parents, "member", `${name}.old`), "foreign");
+  const parents = { stores: "stores", log: "wal" };
+  for (const name of Object.values(names)) assert.equal(kindOf(parents, "stores", `${name}.old`), "foreign");
   assert.equal(kindOf(parents, "wal", names.snapshots), "foreign");
 });

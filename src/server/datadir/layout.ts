@@ -2,9 +2,9 @@
  * The names in a data directory. No other file spells them, except etcd-guard-file.ts, which has etcd's.
  * DESIGN.md describes each entry.
  *
- * The database is in `member/store`. The WAL is where etcd has its own, in `member/wal` or `--wal-dir`, because scripts look for
- * segments there and move them. If etcd's WAL occupies that directory, or if `member/snap` is a dedicated disk, etclite uses the
- * subdirectory `etclite` in it. Existing data stays where it is, even if mount points change later.
+ * A member's state is what `member/snap` and `member/wal` hold, as in etcd, because operators and scripts copy, move and empty those
+ * two. The database and the small files are in `member/snap/etclite`. The WAL is where etcd has its own, in `member/wal` or
+ * `--wal-dir`. If etcd's WAL occupies that directory, etclite uses the subdirectory `etclite` in it.
  */
 
 import { lstat, readdir, stat } from "node:fs/promises";
@@ -17,7 +17,7 @@ import { brokenSuffix, parseSegmentName, temporarySuffix } from "../../storage/w
 import { readHead, snapDirIn, walDirIn } from "./etcd-guard-file.ts";
 
 export interface DataPaths {
-  /** The parent of the backend directories: `store` and, temporarily, `store.2`. */
+  /** Holds the small files, and the backend directories: `store` and, temporarily, `store.2`. */
   readonly stores: string;
   /** The WAL directory. */
   readonly log: string;
@@ -35,8 +35,6 @@ export interface MemberDirs {
  */
 export type EntryKind = "database" | "WAL" | "identity" | "derived" | "quarantine" | "foreign";
 
-type Parents = DataPaths & { readonly member: string };
-
 export const layout = {
   database: ["store", "stores", "database"],
   secondDatabase: ["store.2", "stores", "database"],
@@ -44,20 +42,22 @@ export const layout = {
   repairing: ["store.repair", "stores", "derived"],
   snapshots: ["snapshots", "stores", "derived"],
   spool: ["spool.tmp", "stores", "derived"],
-  // The two names differ because `--wal-dir` may name the `member` directory.
   storeId: ["id", "stores", "identity"],
   walId: ["owner", "log", "identity"],
-  bootstrapRecord: ["bootstrap.json", "member", "identity"],
-  historyState: ["history.json", "member", "identity"],
-  soloClaim: ["solo.json", "member", "identity"],
-  backupPosition: ["backup-position", "member", "identity"],
-  recoveryPoints: ["backup-recovery-points", "member", "identity"],
-  sharedLogMarker: ["shared-log.json", "member", "identity"],
-  forcing: ["forcing", "member", "identity"],
-  forced: ["forced", "member", "derived"],
+  bootstrapRecord: ["bootstrap.json", "stores", "identity"],
+  historyState: ["history.json", "stores", "identity"],
+  soloClaim: ["solo.json", "stores", "identity"],
+  backupPosition: ["backup-position", "stores", "identity"],
+  recoveryPoints: ["backup-recovery-points", "stores", "identity"],
+  sharedLogMarker: ["shared-log.json", "stores", "identity"],
+  forcing: ["forcing", "stores", "identity"],
+  forced: ["forced", "stores", "derived"],
   reserve: ["reserve", "any", "derived"],
   lock: [lockFileName, "any", "derived"],
-} as const satisfies Record<string, readonly [name: string, parent: keyof Parents | "any", kind: EntryKind]>;
+} as const satisfies Record<
+  string,
+  readonly [name: string, parent: keyof DataPaths | "any", kind: EntryKind]
+>;
 
 export const names = {
   ...(Object.fromEntries(Object.entries(layout).map(([key, [name]]) => [key, name])) as Record<
@@ -89,6 +89,13 @@ export const stagingDirOf = (dataDir: string, operation: Operation): string =>
   join(dataDir, stagingNames[operation]);
 export const memberDirOf = (dataDir: string): string => join(dataDir, "member");
 
+/** Returns etclite's subdirectory inside one of etcd's directories. */
+export const etcliteSubdir = (dir: string): string => join(dir, "etclite");
+
+/** Return `DataPaths.stores`. */
+export const storesDirIn = (member: string): string => etcliteSubdir(snapDirIn(member));
+export const storesDirOf = (dataDir: string): string => storesDirIn(memberDirOf(resolve(dataDir)));
+
 export const dirsOf = ({ dataDir, walDir }: Pick<Config, "dataDir" | "walDir">): MemberDirs => ({
   dataDir: resolve(dataDir),
   walDir: walDir === "" ? undefined : resolve(walDir),
@@ -108,61 +115,48 @@ export function mountableDirsOf({ dataDir, walDir }: MemberDirs): string[] {
   return [member, walDir ?? walDirIn(member), snapDirIn(member)];
 }
 
-/** Classifies the entry `name` of `dir`, which is one of `parents`. The WAL's directory is derived, apart from its entries. */
-export function kindOf(parents: Parents, dir: string, name: string): EntryKind {
-  const isIn = (parent: keyof Parents | "any") => parent === "any" || parents[parent] === dir;
+/** Classifies the entry `name` of `dir`. The directories that hold the database and the WAL are derived, apart from their entries. */
+export function kindOf(parents: DataPaths, dir: string, name: string): EntryKind {
+  const isIn = (parent: keyof DataPaths | "any") => parent === "any" || parents[parent] === dir;
   const row = Object.values(layout).find(([known, parent]) => known === name && isIn(parent));
   if (row !== undefined) return row[2];
 
   if (name.startsWith(quarantinePrefix)) return "quarantine";
 
-  const isWalDir = join(dir, name) === parents.log;
+  const isParent = [parents.log, parents.stores, dirname(parents.stores)].includes(join(dir, name));
   const isMarker = databaseNames.map(incompleteMarker).includes(name);
-  if (isWalDir || isMarker) return "derived";
+  if (isParent || isMarker) return "derived";
 
   const isSegment = parseSegmentName(name.replace(temporarySuffix, "")) !== undefined;
   const isWalFile = isSegment || name.endsWith(brokenSuffix);
   return isWalFile && dir === parents.log ? "WAL" : "foreign";
 }
 
-/** Returns etclite's subdirectory inside one of etcd's directories. */
-export const etcliteSubdir = (dir: string): string => join(dir, "etclite");
-
-/** `walDir` is the value of `--wal-dir`, if set. @throws Error with a remedy if the WAL is in `member/log`. */
+/** `walDir` is the value of `--wal-dir`, if set. @throws Error with a remedy if the directory has another layout. */
 export async function resolveDataPaths(dataDir: string, walDir: string | undefined): Promise<DataPaths> {
   const member = memberDirOf(dataDir);
-  return { stores: await resolveStoresDir(member), log: await resolveWalDir(member, walDir) };
-}
-
-async function resolveStoresDir(member: string): Promise<string> {
-  const found = await Promise.all(
-    [...databaseNames, names.repaired].map((name) => exists(join(member, name))),
-  );
-
-  const subdir = etcliteSubdir(snapDirIn(member));
-  if (await exists(subdir)) return subdir;
-  if (found.includes(true)) return member;
-  return (await isSeparateDisk(snapDirIn(member))) ? subdir : member;
+  await rejectOtherLayout(member);
+  return { stores: storesDirIn(member), log: await resolveWalDir(member, walDir) };
 }
 
 async function resolveWalDir(member: string, walDir: string | undefined): Promise<string> {
   const dir = walDir ?? walDirIn(member);
   if (await exists(etcliteSubdir(dir))) return etcliteSubdir(dir);
   if (walDir !== undefined) return walDir;
-
-  const resolved = (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
-  await rejectFormerWalDir(member, resolved);
-  return resolved;
+  return (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
 }
 
-/** Overlooking such a WAL would count as its loss, and a recovery would drop the writes that only it has. */
-async function rejectFormerWalDir(member: string, expected: string): Promise<void> {
-  const former = join(member, "log");
-  const files = await readdir(former).catch((): string[] => []);
-  if (!files.some((name) => parseSegmentName(name) !== undefined)) return;
+/** State that is directly in `member` would be overlooked, and the member would start empty or recover without it. */
+async function rejectOtherLayout(member: string): Promise<void> {
+  const files = await readdir(member).catch((): string[] => []);
+  const misplaced = Object.values(layout)
+    .filter(([name, parent, kind]) => parent === "stores" && kind !== "derived" && files.includes(name))
+    .map(([name]) => name);
+  if (misplaced.length === 0) return;
 
   throw new Error(
-    `${former} contains a WAL, which this version expects in ${expected}: move its files there`,
+    `${member} has an unsupported layout, with ${misplaced.join(", ")} directly in it: stop its server, and move ` +
+      `everything except snap, wal and lock into ${storesDirIn(member)}`,
   );
 }
 

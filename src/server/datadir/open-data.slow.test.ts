@@ -120,7 +120,7 @@ describe("a data directory", () => {
 
     writeFileSync(guardPath(dir), "a corrupt guard file");
     await assertGuardedAfterStart(dir);
-    assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
+    assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), ["db", "etclite"]);
   });
 
   it("written by etcd gets a guard, even after a crash that left it at its temporary path", async () => {
@@ -179,6 +179,6 @@ describe("a data directory", () => {
     symlinkSync(disk, join(dir, "member", "wal"), "junction");
     await openWithWal(dir);
     assert.ok(readdirSync(disk).some((name) => name.endsWith(".wal")));
-    assert.ok(existsSync(join(dir, "member", "store", "store.db")));
+    assert.ok(existsSync(join(dir, "member", "snap", "etclite", "store", "store.db")));
   });
 });

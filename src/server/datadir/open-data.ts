@@ -8,6 +8,7 @@ import { memoryBudget } from "../../config/memory-budget.ts";
 import { writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
+import { LostDataError } from "../../lib/lost-data-error.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
@@ -24,10 +25,18 @@ import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { rejectLoneGuard, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
-import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, mountableDirsOf, names } from "./layout.ts";
+import {
+  type DataPaths,
+  dirsOf,
+  type MemberDirs,
+  memberDirOf,
+  mountableDirsOf,
+  names,
+  storesDirIn,
+} from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
@@ -40,6 +49,8 @@ export interface DataDir {
   readonly diskMonitor: DiskSpaceMonitor;
   /** `member` in the data directory. Undefined with `--storage-backend memory`. */
   readonly memberDir: string | undefined;
+  /** Holds the small files that describe the data. Undefined with `--storage-backend memory`. */
+  readonly storesDir: string | undefined;
   /** Whether the WAL directory had a WAL, or the ID of one, when the data directory was opened. */
   readonly hasWal: boolean;
   /** Whether `--force-new-cluster` acts at this start. */
@@ -107,22 +118,21 @@ async function openLocked(
   { found: paths, step, lockWal, release }: LockedDir,
   cacheOf?: ClusterId,
 ): Promise<DataDir> {
-  const { dataDir: dir, member: memberDir, isCache } = paths;
+  const { dataDir: dir, member: memberDir, stores: storesDir, isCache } = paths;
   const isForced = step.action === "open" && step.isForced;
   let started: DiskSpaceMonitor | undefined;
   try {
     // The setting applies only to the data that it first finds.
-    if (config.forceNewCluster && step.action === "create") await recordForcedStart(memberDir, "forced");
+    if (config.forceNewCluster && step.action === "create") await recordForcedStart(storesDir, "forced");
     if (isForced && !config.forceNewCluster) {
       logger.warn("forcing a new cluster, as `etclite utl keep-data` or an interrupted start has requested", {
-        "to-start-without-force-new-cluster": `delete ${join(memberDir, names.forcing)}`,
+        "to-start-without-force-new-cluster": `delete ${join(storesDir, names.forcing)}`,
       });
     }
 
     await createGuardOrWarn(memberDir, logger);
-    if (cacheOf !== undefined && !isCache) await writeMarker(memberDir, { clusterId: cacheOf });
+    if (cacheOf !== undefined && !isCache) await writeMarker(storesDir, { clusterId: cacheOf });
     if (cacheOf !== undefined) await markAsMember(memberDir);
-    await nodeDisk.makeDir(paths.stores);
 
     const disks = await dataDisksOf(paths);
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
@@ -130,10 +140,10 @@ async function openLocked(
     await diskMonitor.start();
 
     const stores = await whileWorking(logger, "opening the database", () =>
-      openStores(config, paths.stores, disks[0]!.reserveBytes, logger),
+      openStores(config, storesDir, disks[0]!.reserveBytes, logger),
     );
     if (isCache && config.sharedLog === "") {
-      await convertToRaft({ memberDir, walDir: paths.log }, config, stores.current).catch(async (error) => {
+      await convertToRaft(paths, config, stores.current).catch(async (error) => {
         await closeStores(stores);
         throw error;
       });
@@ -143,10 +153,11 @@ async function openLocked(
       stores,
       diskMonitor,
       memberDir,
+      storesDir,
       hasWal: paths.isBound || (await walExists(paths.log)),
       isForced,
       walDir: paths.log,
-      snapshotDir: join(paths.stores, names.snapshots),
+      snapshotDir: join(storesDir, names.snapshots),
       fixturesDir: join(dir, names.fixtures),
       passwordFile: join(dir, names.rootPassword),
       async openWal(options, from) {
@@ -210,6 +221,7 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
     stores,
     diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
     memberDir: undefined,
+    storesDir: undefined,
     hasWal: volume?.hasWal ?? false,
     isForced: false,
     walDir: undefined,
@@ -250,7 +262,6 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
-  await rejectLoneGuard(member);
 
   const lock = await lockDir(member);
   let walLock: DirLock | undefined;
@@ -266,7 +277,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   };
 
   try {
-    await reviewForcedMarker(member, config, logger);
+    await reviewForcedMarker(storesDirIn(member), config, logger);
 
     for (;;) {
       const found = await takeInventory(dirs);
@@ -278,6 +289,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
         continue;
       }
 
+      if (needsStoresDir(step)) await nodeDisk.makeDir(found.stores);
       if (step.action === "open" || step.action === "create") {
         return { found, step, lockWal: () => lockWal(found.log), release };
       }
@@ -287,6 +299,12 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     release();
     throw error;
   }
+}
+
+/** With `auto`, a member writes its bootstrap record there before it has a database, also if it has lost one. */
+function needsStoresDir(step: StartStep): boolean {
+  if (step.action === "refuse") return step.error instanceof LostDataError;
+  return step.action === "open" || step.action === "create";
 }
 
 function needsWalLock({ action }: StartStep, found: Inventory): boolean {
@@ -329,19 +347,19 @@ async function performStep(
 }
 
 /** Durably records that a forced start has begun or is complete. The files are empty, so that they cannot become corrupt. */
-export async function recordForcedStart(member: string, state: "forcing" | "forced"): Promise<void> {
-  await writeTextFile(nodeDisk, join(member, names[state]), "");
-  if (state === "forced") await rm(join(member, names.forcing), { force: true });
-  await nodeDisk.syncDir(member);
+export async function recordForcedStart(storesDir: string, state: "forcing" | "forced"): Promise<void> {
+  await writeTextFile(nodeDisk, join(storesDir, names[state]), "");
+  if (state === "forced") await rm(join(storesDir, names.forcing), { force: true });
+  await nodeDisk.syncDir(storesDir);
 }
 
 /** `--force-new-cluster` can act again after a start without it, even a refused one, whose message may advise the setting. */
 async function reviewForcedMarker(
-  member: string,
+  storesDir: string,
   { forceNewCluster }: Config,
   logger: Logger,
 ): Promise<void> {
-  const marker = join(member, names.forced);
+  const marker = join(storesDir, names.forced);
   if (!(await exists(marker))) return;
   if (!forceNewCluster) return rm(marker);
   logger.at("datadir").warn("ignoring --force-new-cluster, which may be left over from an earlier recovery", {

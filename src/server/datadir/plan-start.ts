@@ -68,11 +68,20 @@ function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
   }
 
   if (databases.length > 0 || found.hasWal) return { action: "open", isForced };
+
+  // A copy of `member/snap/db` restores an etcd member, so someone may expect the same of the guard file.
+  if (found.guard === "alone") return refuse(loneGuardError(databaseIn(found.member)));
   if (!found.hasRun || found.isCache) return { action: "create" };
 
   const reason = "the database and the WAL that these files describe are gone";
   return { action: "set aside", entries: entriesOfKind(found, "WAL", "identity"), reason };
 }
+
+const loneGuardError = (path: string): Error =>
+  new Error(
+    `${path} is etclite's placeholder, which contains no data: restore a snapshot from \`etcdctl snapshot save\`, ` +
+      `or copy the complete data directory. To start with an empty store, delete ${path}`,
+  );
 
 /** Identifies the user of a WAL: names are not unique across clusters, nor paths across containers. */
 export function walUserOf({ name, initialClusterToken, dataDir }: StartSettings): string {
@@ -122,7 +131,9 @@ export function logKindError(
 export function bindingError(found: Inventory, user?: string, acceptsMissingWal = false): Error | undefined {
   const { stores, log, storeId, walId, isBound } = found;
   if (!found.hasWal) {
-    const isMissing = found.databases.length > 0 && storeId !== undefined && !isBound;
+    // Deleting `member/snap/db` and the segments resets an etcd member. That must not pass for a loss of the segments alone.
+    const isOnlyWalLost = isBound && found.guard !== "missing";
+    const isMissing = found.databases.length > 0 && storeId !== undefined && !isOnlyWalLost;
     return isMissing && !acceptsMissingWal ? missingWalError(stores, log) : undefined;
   }
 
@@ -133,10 +144,14 @@ export function bindingError(found: Inventory, user?: string, acceptsMissingWal 
   const walFile = join(log, names.walId);
   const problem =
     storeId === undefined ? `${storeFile} is missing or corrupt` : `${walFile} differs from ${storeFile}`;
-  const message = `the WAL in ${log} belongs to another data directory (${problem}): check --data-dir and --wal-dir, and that both disks are mounted`;
+  const message =
+    `the WAL in ${log} belongs to another data directory (${problem}): check --data-dir and --wal-dir, that both disks are ` +
+    "mounted, and that both were copied from the same backup";
 
   // This member has used the WAL before, so its data directory was lost rather than mistaken for another.
   const hasLostDataDir = storeId === undefined && found.walUser === user;
   if (!hasLostDataDir) return new Error(message);
-  return new LostDataError(`${message}. If they are, remove ${walFile} to continue with this WAL`);
+  return new LostDataError(
+    `${message}. If they are, remove ${walFile} to continue with this WAL, or empty ${log} to start without data`,
+  );
 }

@@ -16,13 +16,13 @@ it("two quarantines in the same second keep both sets of data", async () => {
   const now = new Date("2026-12-23T20:00:00.5Z");
   const kept: string[] = [];
   for (const text of ["first", "second"]) {
-    mkdirSync(join(member, "store"), { recursive: true });
+    mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
     mkdirSync(join(member, "wal"), { recursive: true });
-    writeFileSync(join(member, "store", "store.db"), text);
+    writeFileSync(join(member, "snap", "etclite", "store", "store.db"), text);
     writeFileSync(join(member, "wal", segment), text);
     writeFileSync(join(member, "wal", "owner"), "");
     kept.push(...(await quarantineDataDir(configFromObject({ dataDir }), now)));
-    assert.equal(existsSync(join(member, "store")), false);
+    assert.equal(existsSync(join(member, "snap", "etclite", "store")), false);
   }
   const textIn = (dir: string) =>
     [segment, "store/store.db"].flatMap((name) => {
@@ -36,15 +36,15 @@ it("the error for insufficient snapshot space names the data to remove", async (
   const dataDir = join(root, "full");
   const config = configFromObject({ dataDir });
   const member = join(dataDir, "member");
-  mkdirSync(join(member, "store"), { recursive: true });
-  writeFileSync(join(member, "store", "store.db"), new Uint8Array(5_000_000));
+  mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
+  writeFileSync(join(member, "snap", "etclite", "store", "store.db"), new Uint8Array(5_000_000));
   await checkDiskSpaceForSnapshot(config, undefined, async () => 7_100_000);
   await assert.rejects(
     checkDiskSpaceForSnapshot(config, undefined, async () => 7_000_000),
     {
       message:
         "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 7.1 MB are needed in " +
-        `${member}, and 7.0 MB are free there; free disk space there`,
+        `${join(member, "snap", "etclite")}, and 7.0 MB are free there; free disk space there`,
     },
   );
   const kept = join(member, "lost-20261223T190000Z");
@@ -57,7 +57,7 @@ it("the error for insufficient snapshot space names the data to remove", async (
 
 it("the space for a snapshot follows the database in use, also after the member has stopped for it", async () => {
   const config = configFromObject({ dataDir: join(root, "second") });
-  const store = join(config.dataDir, "member", "store.2");
+  const store = join(config.dataDir, "member", "snap", "etclite", "store.2");
   mkdirSync(store, { recursive: true });
   writeFileSync(join(store, "store.db"), new Uint8Array(5_000_000));
   const check = (inUseBytes?: number) => checkDiskSpaceForSnapshot(config, inUseBytes, async () => 4_000_000);

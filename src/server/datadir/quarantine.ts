@@ -1,12 +1,13 @@
 /** Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again. */
 import { rm } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
+import { databaseIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
 import {
   dirsOf,
@@ -52,58 +53,69 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
 /** The WAL's entries, last segment first. An interrupted move then leaves a shorter WAL, not one that lacks its beginning. */
 const walFromEnd = (found: Inventory): Entry[] => entriesOfKind(found, "WAL").reverse();
 
-/** @throws Error if a new `member` directory would put data on other disks than the operator has chosen. */
-async function checkReplaceable({ member, stores, log }: Inventory, dirs: MemberDirs): Promise<void> {
+/** Whether a new `member` directory would keep the data on the disks that the operator has chosen, and the WAL where a start looks for it. */
+export async function isMemberReplaceable(
+  { member, stores, log }: Inventory,
+  dirs: MemberDirs,
+): Promise<boolean> {
   const walPath = walPathInMember(dirs);
-  const isWalPlain =
-    walPath === undefined
-      ? log === dirs.walDir
-      : !(await isSeparateDisk(join(member, walPath))) && !(await isSeparateDisk(log));
-  const hasPlainLayout = stores === member && isWalPlain;
-  if (hasPlainLayout && !(await isSeparateDisk(member))) return;
+  if (walPath === undefined && log !== dirs.walDir) return false;
 
-  throw new Error(
-    `a restore cannot replace ${member}, whose files are linked, mounted or beside etcd's: move it and ${log} aside`,
-  );
+  const walDirs = walPath === undefined ? [] : [join(member, walPath), log];
+  const areSeparate = await Promise.all([member, dirname(stores), ...walDirs].map(isSeparateDisk));
+  return !areSeparate.includes(true);
 }
 
 /**
  * Checks that `setMemberAside` would succeed, before a restore does its slow work.
- * @throws DirInUseError if a server or tool uses the directory, or as `checkReplaceable` does.
+ * @throws DirInUseError if a server or tool uses the directory; Error if etcd's data would stay in the way.
  */
 export async function checkStopped(dirs: MemberDirs): Promise<void> {
   const found = await takeInventory(dirs);
-  await checkReplaceable(found, dirs);
-  if (!(await exists(found.member))) return;
+  const { member, log, etcd } = found;
+  if (!(await exists(member))) return;
 
-  const lock = await lockDir(found.member);
+  const hasEtcdDatabase = etcd === "data" || etcd === "converting";
+  if (hasEtcdDatabase && !(await isMemberReplaceable(found, dirs))) {
+    throw new Error(
+      `a restore cannot replace etcd's data on a linked or mounted disk: move the files in ${dirname(found.stores)} and ${log} aside`,
+    );
+  }
+
+  const lock = await lockDir(member);
   lock.release();
 }
 
 /**
- * Makes way for a restored `member` directory, and returns where the old data is. After an interruption, the member has its old data,
- * perhaps with a shorter WAL, or none.
+ * Makes way for a restored `member` directory, or for a restored database and WAL if that cannot be replaced. Returns where the old
+ * data is. After an interruption, the member has its old data, perhaps with a shorter WAL, or none.
  * @throws as `checkStopped` does.
  */
 export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
   const found = await takeInventory(dirs);
-  const { member, entries } = found;
+  const { member, stores, entries } = found;
   if (!(await exists(member))) return [];
   await checkStopped(dirs);
 
-  const own = entries.filter(({ path }) => path.startsWith(member));
+  const isWhole = await isMemberReplaceable(found, dirs);
+  const replaced = isWhole ? member : stores;
+  const separateWal = isWhole && found.isWalInside ? [] : walFromEnd(found);
+
+  const own = entries.filter(({ path }) => path.startsWith(`${replaced}${sep}`));
   const isReproducible = ({ kind, name }: Entry) => kind === "derived" || name === names.bootstrapRecord;
   const hasNoData = !found.hasRun && own.every(isReproducible);
   if (hasNoData) {
-    await rm(member, { recursive: true });
-    return [];
+    // A guard file that stayed alone would stop the next start.
+    await rm(databaseIn(member), { force: true });
+    await rm(replaced, { recursive: true, force: true });
+    return isWhole ? [] : setAside(separateWal);
   }
 
   // The reserve file holds no data, and would only take up disk space in the quarantine.
-  await rm(join(member, names.reserve), { force: true });
+  await rm(join(stores, names.reserve), { force: true });
 
-  const separateWal = found.isWalInside ? [] : walFromEnd(found);
-  return setAside([...separateWal, { path: member }]);
+  const remains = (await exists(replaced)) ? [{ path: replaced }] : [];
+  return setAside([...separateWal, ...remains]);
 }
 
 /** Returns a name that none of `dirs` has yet. It gets a counter if the name for this second is taken. */

@@ -78,7 +78,7 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
     );
     if (!options.accepts(report)) return report;
 
-    if (made !== undefined) await recordBump(found.member, made);
+    if (made !== undefined) await recordBump(found.stores, made);
     // This commits the repair. The next start completes it, and continues from the database if the WAL is still the old one.
     await rename(staging, join(found.stores, names.repaired), found.stores);
 

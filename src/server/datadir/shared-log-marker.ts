@@ -21,7 +21,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { walExists } from "../../storage/wal/open.ts";
 import { createWal } from "./create-wal.ts";
 import { takeInventory } from "./inventory.ts";
-import { dirsOf, names } from "./layout.ts";
+import { type DataPaths, dirsOf, names } from "./layout.ts";
 import { logKindError } from "./plan-start.ts";
 
 export interface SharedLogMarker {
@@ -32,14 +32,14 @@ export interface SharedLogMarker {
   readonly lostPosition?: LostPosition | undefined;
 }
 
-const pathIn = (memberDir: string): string => join(memberDir, names.sharedLogMarker);
+const pathIn = (storesDir: string): string => join(storesDir, names.sharedLogMarker);
 
 /**
  * Resolves to undefined if the directory is not marked.
  * @throws Error if the marker is unreadable.
  */
-export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
-  const path = pathIn(memberDir);
+export async function readMarker(storesDir: string): Promise<SharedLogMarker | undefined> {
+  const path = pathIn(storesDir);
   type Stored = { clusterId: string; memberId: string; lostPosition?: LostPosition };
   const { value, isCorrupt } = await readState<Stored>(nodeDisk, path);
   if (isCorrupt)
@@ -57,11 +57,11 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
 
 /** Replaces the marker atomically. The result is durable when this resolves. */
 export async function writeMarker(
-  memberDir: string,
+  storesDir: string,
   { clusterId, memberId = noMember, lostPosition }: SharedLogMarker,
 ): Promise<void> {
   const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lostPosition };
-  await replaceFile(nodeDisk, memberDir, names.sharedLogMarker, encodeState(stored));
+  await replaceFile(nodeDisk, storesDir, names.sharedLogMarker, encodeState(stored));
 }
 
 /**
@@ -72,7 +72,7 @@ export async function checkLogKind(config: Config): Promise<SharedLogMarker | un
   const found = await takeInventory(dirsOf(config));
   const error = logKindError(found, config);
   if (error) throw error;
-  return readMarker(found.member);
+  return readMarker(found.stores);
 }
 
 /**
@@ -80,13 +80,13 @@ export async function checkLogKind(config: Config): Promise<SharedLogMarker | un
  * cluster ID: the shared log may still list this member, and the heartbeats of its leader would depose the Raft leader.
  */
 export async function convertToRaft(
-  { memberDir, walDir }: { readonly memberDir: string; readonly walDir: string },
+  { stores: storesDir, log: walDir }: DataPaths,
   { name, initialAdvertisePeerUrls }: Pick<Config, "name" | "initialAdvertisePeerUrls">,
   backend: Backend,
 ): Promise<void> {
   const { appliedIndex: index, appliedTerm: term } = backend.position;
   const confState = storedConfState(backend);
-  if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  if (confState === undefined) throw new Error(`${storesDir} has not cached any data of its shared log yet`);
   // A member leaves the list when it stops.
   const peerUrls = initialAdvertisePeerUrls.map(({ href }) => href);
   const listed = storedMembers(backend).members();
@@ -101,6 +101,6 @@ export async function convertToRaft(
       hardState: { term, vote: noMember, commit: index },
     });
   }
-  await rm(pathIn(memberDir));
-  await nodeDisk.syncDir(memberDir);
+  await rm(pathIn(storesDir));
+  await nodeDisk.syncDir(storesDir);
 }

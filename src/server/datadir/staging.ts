@@ -2,18 +2,21 @@
  * Restore, import and export build their output in a staging directory, `<data-dir>/member.<operation>`, and publish it when it
  * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
  * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
+ *
+ * If `member` or one of its parts is a link or a mount point, it cannot be replaced. The output is then staged *in place*: the database
+ * in `member/snap/member.<operation>`, which becomes `member/snap/etclite`, and the WAL in its final directory.
  */
 
 import { rm, rmdir } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
-import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
-import { findOperations } from "./inventory.ts";
+import { databaseIn, snapDirIn, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { findOperations, takeInventory } from "./inventory.ts";
 import {
   type DataPaths,
   etcliteSubdir,
@@ -23,10 +26,11 @@ import {
   type Operation,
   stagingDirOf,
   stagingNames,
+  storesDirIn,
   walPathInMember,
 } from "./layout.ts";
 import { incompleteError } from "./plan-start.ts";
-import { checkStopped, setMemberAside } from "./quarantine.ts";
+import { checkStopped, isMemberReplaceable, setMemberAside } from "./quarantine.ts";
 import { bindWal, readBinding } from "./wal-binding.ts";
 
 /** @throws Error if another operation than `except` is running in `dataDir`, has failed or was interrupted. */
@@ -56,13 +60,37 @@ export async function clearStagingDir(dir: string): Promise<void> {
  * Removes what an automatic restore has left. Unlike an operator's restore, it need not block the server, which decides again.
  * @throws DirInUseError if that restore is still running.
  */
-export async function abandonAutomaticRestore({ dataDir, walDir }: MemberDirs): Promise<void> {
-  const staging = stagingDirOf(dataDir, "automatic restore");
+export async function abandonAutomaticRestore(dirs: MemberDirs): Promise<void> {
+  const staging = stagingDirOf(dirs.dataDir, "automatic restore");
   if (!(await exists(staging))) return;
 
+  const output = await outputOf(dirs, "automatic restore");
   const lock = await lockDir(staging);
-  await discard({ stores: staging, log: walDir ?? walDirIn(staging) }).finally(() => lock.release());
+  await discard(output).finally(() => lock.release());
   await rm(staging, { recursive: true });
+}
+
+/** Where an operation writes. */
+interface Output extends DataPaths {
+  readonly staging: string;
+  readonly isInPlace: boolean;
+  /** `log`, unless that is inside the staging directory and is published with it. */
+  readonly walDir: string | undefined;
+}
+
+async function outputOf(dirs: MemberDirs, operation: Operation): Promise<Output> {
+  const staging = stagingDirOf(dirs.dataDir, operation);
+  const found = await takeInventory(dirs);
+
+  const isInPlace = (await exists(found.member)) && !(await isMemberReplaceable(found, dirs));
+  if (isInPlace) {
+    const stores = join(snapDirIn(found.member), stagingNames[operation]);
+    return { staging, isInPlace, stores, log: found.log, walDir: found.log };
+  }
+
+  const walPath = walPathInMember(dirs);
+  const walDir = walPath === undefined ? dirs.walDir : undefined;
+  return { staging, isInPlace, stores: storesDirIn(staging), log: walDir ?? join(staging, walPath!), walDir };
 }
 
 /** The paths at which to build the database (a directory that does not exist yet) and the WAL. */
@@ -83,7 +111,8 @@ export async function stageMember<T>(
   operation: Operation,
   build: (staged: StagedMember) => Promise<T>,
 ): Promise<T> {
-  const attempt = new StagingAttempt({ dataDir, walDir }, operation, replaces);
+  const dirs = { dataDir, walDir };
+  const attempt = new StagingAttempt(dirs, operation, replaces, await outputOf(dirs, operation));
   await attempt.lock();
 
   try {
@@ -101,14 +130,10 @@ export async function stageMember<T>(
 
 /** One run of an operation, and what it must know to undo its changes. */
 class StagingAttempt {
-  /** As the operator has set them. */
-  readonly #configured: MemberDirs;
-  /** Without a WAL directory inside `member`, which is built in the staging directory and published with it. */
   readonly #dirs: MemberDirs;
   readonly #operation: Operation;
   readonly #replaces: boolean;
-  readonly #staging: string;
-  readonly #paths: DataPaths;
+  readonly #output: Output;
   readonly #locks: DirLock[] = [];
   /** Whether an earlier attempt has left the staging directory. */
   #isRetry = false;
@@ -116,34 +141,31 @@ class StagingAttempt {
   /** Whether this attempt holds all its locks, and may have written files. */
   #isStarted = false;
 
-  constructor(dirs: MemberDirs, operation: Operation, replaces: boolean) {
-    const walPath = walPathInMember(dirs);
-    this.#configured = dirs;
-    this.#dirs = walPath === undefined ? dirs : { ...dirs, walDir: undefined };
+  constructor(dirs: MemberDirs, operation: Operation, replaces: boolean, output: Output) {
+    this.#dirs = dirs;
     this.#operation = operation;
     this.#replaces = replaces;
-    this.#staging = stagingDirOf(dirs.dataDir, operation);
-    this.#paths = { stores: this.#staging, log: this.#dirs.walDir ?? join(this.#staging, walPath!) };
+    this.#output = output;
   }
 
   /** Checks that the directories may be written, and creates and locks the staging directory. */
   async lock(): Promise<void> {
-    const { dataDir, walDir } = this.#dirs;
-    if (this.#replaces) await checkStopped(this.#configured);
-    else await this.#rejectExistingData();
+    const { staging, walDir } = this.#output;
+    if (!this.#replaces) await this.#rejectExistingData();
+    await checkStopped(this.#dirs);
 
-    this.#isRetry = await exists(this.#staging);
-    this.#locks.push(await lockStagingDir(dataDir, this.#operation));
+    this.#isRetry = await exists(staging);
+    this.#locks.push(await lockStagingDir(this.#dirs.dataDir, this.#operation));
     if (walDir !== undefined) this.#isWalDirNew = !(await exists(walDir));
   }
 
   /** Locks the WAL directory, and deletes the output of an earlier attempt. */
   async start(): Promise<StagedMember> {
-    const { dataDir, walDir } = this.#dirs;
+    const { stores, log, walDir } = this.#output;
 
     // A server may have started since the first check. A server creates `member` before it checks for a
     // staging directory, so at least one side detects the other.
-    if (!this.#replaces) await rejectMember(dataDir);
+    if (!this.#replaces) await this.#rejectMember();
 
     if (walDir !== undefined) {
       await makeDirForOwner(walDir);
@@ -151,72 +173,105 @@ class StagingAttempt {
     }
 
     this.#isStarted = true;
-    await discard(this.#paths);
-    await nodeDisk.makeDir(this.#paths.log);
-    return {
-      store: join(this.#staging, names.database),
-      log: this.#paths.log,
-      prepareWal: () => this.#prepareWal(),
-    };
+    await discard(this.#output);
+    await makeDirForOwner(dirname(stores));
+    await nodeDisk.makeDir(stores);
+    await nodeDisk.makeDir(log);
+    return { store: join(stores, names.database), log, prepareWal: () => this.#prepareWal() };
   }
 
-  /** Durably renames the staging directory to `member`. */
+  /** Durably puts the output in its final place, and removes the staging directory. */
   async publish(): Promise<void> {
-    const { dataDir, walDir } = this.#dirs;
-    await writeEtcdGuardFile(this.#staging);
-    await nodeDisk.makeDir(walDirIn(this.#staging));
+    const { dataDir } = this.#dirs;
+    const { staging, walDir, isInPlace } = this.#output;
     if (walDir !== undefined) await chownWal(dataDir, walDir);
-    chownTreeToDirOwner(dataDir, this.#staging);
+    if (isInPlace) return this.#publishInPlace();
+
+    await writeEtcdGuardFile(staging);
+    await nodeDisk.makeDir(walDirIn(staging));
+    chownTreeToDirOwner(dataDir, staging);
 
     // Windows cannot rename a directory that contains an open file.
     if (process.platform === "win32") this.release();
-    await nodeDisk.rename(this.#staging, memberDirOf(dataDir));
+    await nodeDisk.rename(staging, memberDirOf(dataDir));
     await nodeDisk.syncDir(dataDir);
+  }
+
+  async #publishInPlace(): Promise<void> {
+    const { dataDir } = this.#dirs;
+    const { staging, stores } = this.#output;
+    const member = memberDirOf(dataDir);
+
+    await writeEtcdGuardFile(member);
+    await makeDirForOwner(walDirIn(member));
+    for (const path of [stores, databaseIn(member)]) chownTreeToDirOwner(dataDir, path);
+    await nodeDisk.rename(stores, storesDirIn(member));
+    await nodeDisk.syncDir(dirname(stores));
+
+    this.release();
+    await rm(staging, { recursive: true, force: true });
+    await nodeDisk.syncDir(dirname(staging));
   }
 
   /** Deletes the output after a failure. */
   async abandon(): Promise<void> {
     const { dataDir } = this.#dirs;
-    const staging = this.#staging;
+    const { staging, log } = this.#output;
 
     const hasOutput = this.#isStarted && (await exists(staging));
-    if (hasOutput) await discard(this.#paths);
+    if (hasOutput) await discard(this.#output);
     this.release();
 
     // Keep the staging directory as a marker, or a server would start here with an empty store. Remove it
     // only if it would block a server that started first.
-    const hasMember = await exists(memberDirOf(dataDir));
+    const hasMember = await this.#hasMember();
     if (hasMember && !this.#isRetry) await rm(staging, { recursive: true, force: true });
     else if (await exists(staging)) chownTreeToDirOwner(dataDir, staging);
 
     const hasCreatedWalDir = this.#isStarted && this.#isWalDirNew;
-    if (hasCreatedWalDir && !hasMember) await removeEmptyWalDir(this.#paths.log);
+    if (hasCreatedWalDir && !hasMember) await removeEmptyWalDir(log);
   }
 
   release(): void {
     for (const lock of this.#locks) lock.release();
   }
 
+  /** A `member` that cannot be moved counts only if it has a database. */
+  async #hasMember(): Promise<boolean> {
+    if (!this.#output.isInPlace) return exists(memberDirOf(this.#dirs.dataDir));
+    return (await takeInventory(this.#dirs)).databases.length > 0;
+  }
+
+  async #rejectMember(): Promise<void> {
+    if (!(await this.#hasMember())) return;
+
+    const { dataDir } = this.#dirs;
+    throw new Error(
+      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${memberDirOf(dataDir)} exists already; ` +
+        "stop the member and move that directory aside, or choose another --data-dir",
+    );
+  }
+
   async #rejectExistingData(): Promise<void> {
-    const { dataDir, walDir } = this.#dirs;
-    await rejectMember(dataDir);
+    const { walDir } = this.#output;
+    await this.#rejectMember();
     if (walDir === undefined) return;
 
-    // A WAL that is bound to the staging directory is the output of an earlier attempt.
-    const { isBound } = await readBinding(this.#paths);
+    // A WAL that is bound to the staged database is the output of an earlier attempt.
+    const { isBound } = await readBinding(this.#output);
     if (!isBound) await rejectWal(walDir);
   }
 
   async #prepareWal(): Promise<string[]> {
-    const { walDir } = this.#dirs;
+    const { walDir, isInPlace } = this.#output;
     let oldData: string[] = [];
-    if (this.#replaces) {
-      oldData = await setMemberAside(this.#configured);
+    if (this.#replaces || isInPlace) {
+      oldData = await setMemberAside(this.#dirs);
       if (walDir !== undefined) await rejectWal(walDir);
     }
 
     // Bind the WAL before writing it, so that a retry recognizes the segments of this attempt.
-    await bindWal(this.#paths);
+    await bindWal(this.#output);
     return oldData;
   }
 }
@@ -227,15 +282,6 @@ async function chownWal(dataDir: string, walDir: string): Promise<void> {
     if (isWalFile(name) || name === lockFileName) chownTreeToDirOwner(dataDir, join(walDir, name));
   }
   chownTreeToDirOwner(dataDir, walDir, { recursive: false });
-}
-
-async function rejectMember(dataDir: string): Promise<void> {
-  if (await exists(memberDirOf(dataDir))) {
-    throw new Error(
-      `data-dir ${goQuote(dataDir)} not empty or could not be read: ${memberDirOf(dataDir)} exists already; ` +
-        "stop the member and move that directory aside, or choose another --data-dir",
-    );
-  }
 }
 
 async function rejectWal(walDir: string): Promise<void> {
@@ -254,7 +300,7 @@ function isWalFile(name: string): boolean {
  * Deletes the output of an attempt. The ID files are deleted last, because they prove that this attempt wrote
  * the segments.
  */
-async function discard(paths: DataPaths): Promise<void> {
+async function discard(paths: Output): Promise<void> {
   const { isBound } = await readBinding(paths);
   if (isBound) {
     for (const name of (await nodeDisk.list(paths.log)).sort()) {
@@ -262,7 +308,8 @@ async function discard(paths: DataPaths): Promise<void> {
     }
     await nodeDisk.syncDir(paths.log);
   }
-  await clearStagingDir(paths.stores);
+  await rm(paths.stores, { recursive: true, force: true });
+  await clearStagingDir(paths.staging);
 }
 
 async function removeEmptyWalDir(walDir: string): Promise<void> {

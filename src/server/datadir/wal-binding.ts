@@ -54,17 +54,20 @@ export async function readBinding({ stores, log }: DataPaths): Promise<WalBindin
 /**
  * Writes the ID to both directories, and `user` (ASCII) to the WAL directory, unless already present. The
  * result is durable when this resolves.
+ * @param user Set by a server, which has opened the WAL. It keeps the WAL's ID, so that a `member/snap` which was moved away or
+ *   not mounted still matches when it is back. Without it, the WAL is about to be written, and an ID there is that of an older one.
  */
 export async function bindWal(paths: DataPaths, user = ""): Promise<void> {
-  const { storeId, walId, isBound, walUser } = await readBinding(paths);
-  const id = storeId ?? withChecksum(randomBytes(16).toString("hex"));
+  const { storeId, walId, walUser } = await readBinding(paths);
+  const keptId = storeId ?? (user === "" ? undefined : walId);
+  const id = keptId ?? withChecksum(randomBytes(16).toString("hex"));
 
   if (storeId === undefined) {
     // An interruption must not leave a new ID beside an old one.
-    if (walId !== undefined) await writeId(paths.log, names.walId, "");
+    if (walId !== undefined && walId !== id) await writeId(paths.log, names.walId, "");
     await writeId(paths.stores, names.storeId, id);
   }
-  if (!isBound || walUser !== user) await writeId(paths.log, names.walId, id + user);
+  if (walId !== id || walUser !== user) await writeId(paths.log, names.walId, id + user);
 }
 
 const withChecksum = (random: string): string => `${random}-${crc32(random).toString(16)}\n`;

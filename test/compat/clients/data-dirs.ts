@@ -100,7 +100,8 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
       await etcdServer.stop();
       await assertEtcdRejects("taken");
       const member = join(data("taken"), "member");
-      for (const name of ["store", "wal/etclite", "snap/db"]) rmSync(join(member, name), { recursive: true });
+      for (const name of ["snap/etclite", "wal/etclite", "snap/db"])
+        rmSync(join(member, name), { recursive: true });
       renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
       const back = await ready(etcd, "taken");
       assert.deepEqual(await state(back), expected);
@@ -140,7 +141,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
     await etcdServer.stop();
     await assertEtcdRejects("own", flags);
     assert.ok(readdirSync(join(walDir, "etclite")).length > 0);
-    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), ["id", "lock", "snap", "store", "wal"]);
+    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), ["lock", "snap", "wal"]);
   });
 }
 

@@ -19,7 +19,7 @@ export async function checkLargeUpload(binary: string, dir: string, mebibytes: n
   client.close();
   await first.stop(120_000);
   const [target, keyFile] = [join(dir, "target"), join(dir, "backup.key")];
-  const position = join(first.dataDir, "member", "backup-position");
+  const position = join(first.dataDir, "member", "snap", "etclite", "backup-position");
   writeFileSync(keyFile, await generateKeyFile());
 
   /** `peak` is that of the anonymous memory, in MiB. */

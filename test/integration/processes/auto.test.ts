@@ -99,7 +99,9 @@ it("a member rejoins with the same flags after losing its data and after being r
   two.start(flags);
   await two.ready();
   assert.deepEqual(await votersOf(one), ["one", "three", "two"]);
-  const kept = readdirSync(join(two.dataDir, "member")).filter((name) => name.startsWith("lost-"));
+  const kept = readdirSync(join(two.dataDir, "member", "snap", "etclite")).filter((name) =>
+    name.startsWith("lost-"),
+  );
   assert.equal(kept.length, 1, "the old data was not kept");
 });
 

@@ -43,7 +43,7 @@ class Member {
 
   constructor(name: string) {
     this.dataDir = join(root, name, "data");
-    this.database = join(this.dataDir, "member", "store", "store.db");
+    this.database = join(this.dataDir, "member", "snap", "etclite", "store", "store.db");
   }
 
   async open(settings: object = {}): Promise<void> {

@@ -22,7 +22,7 @@ const alarmsOf = async (member: ClusterMember) =>
 
 /** Changes a key's value directly in the database. The member must be stopped. */
 async function alter(member: ClusterMember, key: string): Promise<void> {
-  const file = join(member.dataDir, "member", "store", "store.db");
+  const file = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
   const db = (await sqliteDriver()).open(file, { readOnly: false });
   try {
     rewriteRow(db, "log", key, { value: new TextEncoder().encode("altered") });

@@ -18,7 +18,7 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 
 async function halt(cluster: Cluster, member: ClusterMember): Promise<void> {
   await member.stop();
-  const database = join(member.dataDir, "member", "store", "store.db");
+  const database = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
   writeFileSync(database, Buffer.alloc(statSync(database).size, 0x55));
   await cluster.startMember(member);
 }

@@ -28,7 +28,7 @@ export class MemberWithBackup {
     this.dir = mkdtempSync(join(root, "site-"));
     this.dataDir = join(this.dir, "data");
     this.backupTo = join(this.dir, "backup");
-    this.database = join(this.dataDir, "member", "store", "store.db");
+    this.database = join(this.dataDir, "member", "snap", "etclite", "store", "store.db");
     mkdirSync(this.backupTo);
   }
 

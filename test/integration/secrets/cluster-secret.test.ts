@@ -95,8 +95,8 @@ describe("init and join", () => {
     assert.equal((await run("a", "init a=127.0.0.1 b=192.0.2.1:4000")).stdout, token);
     assert.match((await run("a", "init")).stderr, /refusing to overwrite/);
     assert.match((await run("b", "join --name b", token.slice(0, -9))).stderr, /truncated.*utl join-token/);
-    mkdirSync(join(root, "b/b.etcd/member/store"), { recursive: true });
-    writeFileSync(join(root, "b/b.etcd/member/store/store.db"), "keys");
+    mkdirSync(join(root, "b/b.etcd/member/snap/etclite/store"), { recursive: true });
+    writeFileSync(join(root, "b/b.etcd/member/snap/etclite/store/store.db"), "keys");
     assert.match(
       (await run("b", "join --name b", token)).stderr,
       /data of an existing member: move it aside/,

@@ -122,7 +122,7 @@ export const processChecks: Record<string, (host: Host) => Promise<void>> = {
   async "a halted member completes its start, and the watchdog leaves it running"(host) {
     await host.must(`cp /usr/share/etclite/etclite.yml /etc/etclite; systemctl start etclite; ${put}`);
     await host.must(
-      "systemctl stop etclite; yes | head -c 65536 > /var/lib/etclite/data/member/store/store.db",
+      "systemctl stop etclite; yes | head -c 65536 > /var/lib/etclite/data/member/snap/etclite/store/store.db",
     );
     await host.override(...shortTimeouts, "Environment=ETCLITE_READY_TIMEOUT=");
     await host.must("systemctl start etclite");

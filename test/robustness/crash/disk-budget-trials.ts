@@ -219,7 +219,10 @@ async function forwardBurst(hosts: readonly Host[]): Promise<void> {
 /** The kernel caches a wrong byte of a value, as after a bad read, while the device holds the right one. */
 async function misreadPage(hosts: readonly Host[]): Promise<void> {
   const { member } = hosts[0]!;
-  const [image, database] = [`${member.dataDir}.img`, join(member.dataDir, "member", "store", "store.db")];
+  const [image, database] = [
+    `${member.dataDir}.img`,
+    join(member.dataDir, "member", "snap", "etclite", "store", "store.db"),
+  ];
   const dropCache = () => mustExec("dd", [`if=${database}`, "iflag=nocache", "count=0"]);
   const setOnDevice = (from: string, to: string) =>
     writeFileSync(image, readFileSync(image, "latin1").replaceAll(from, to), {

@@ -88,7 +88,7 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   await member.ready();
   await eventually(
     "the reserve file exists",
-    () => existsSync(join(member.dataDir, "member", "reserve")),
+    () => existsSync(join(member.dataDir, "member", "snap", "etclite", "reserve")),
     despiteErrors,
   );
   await member.postPut("small", "1");
@@ -130,7 +130,7 @@ async function startWithReserve(member: ClusterMember): Promise<void> {
   await member.ready();
   await eventually(
     "the reserve file exists",
-    () => existsSync(join(member.dataDir, "member", "reserve")),
+    () => existsSync(join(member.dataDir, "member", "snap", "etclite", "reserve")),
     despiteErrors,
   );
 }

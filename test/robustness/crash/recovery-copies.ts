@@ -109,8 +109,8 @@ export function applyFaults(member: ClusterMember, wal: WalState, database: Data
   if (wal === "short") replace(member, "member/wal", keyCounts.short);
   if (wal === "corrupt") corruptValue(segmentsOf(member), keyCounts.corrupt + 1);
   if (wal === "missing") for (const path of segmentsOf(member)) rmSync(path);
-  const store = join(member.dataDir, "member", "store");
-  if (database === "behind") replace(member, "member/store", keyCounts.behind);
+  const store = join(member.dataDir, "member", "snap", "etclite", "store");
+  if (database === "behind") replace(member, "member/snap/etclite/store", keyCounts.behind);
   if (database === "corrupt") corruptValue([join(store, "store.db")], 3);
   if (database === "missing") rmSync(store, { recursive: true });
 }

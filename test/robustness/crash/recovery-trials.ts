@@ -272,7 +272,7 @@ async function continuesAfterLoss(copies: Copies, member: ClusterMember): Promis
   };
   await tryStart(copies, member, settings);
   const lostRevision = await writeAndStop("lost");
-  replace(member, "member/store", all);
+  replace(member, "member/snap/etclite/store", all);
   applyFaults(member, "short", "intact");
   await copies.cluster.startMember(member, "new", settings);
   await member.server!.logged(/any writes after revision 21 are lost/);
@@ -359,7 +359,7 @@ async function clusterLosses(check: Check): Promise<void> {
   await check("a member with a short WAL and a lagging one elect no leader", async (copies, member) => {
     const [, lagging, intact] = copies.cluster.members;
     replace(member, "member/wal", behind);
-    replace(member, "member/store", short);
+    replace(member, "member/snap/etclite/store", short);
     replace(lagging!, "", short);
     await copies.startAll([member, lagging!]);
     // The two would have a leader after one or two campaigns.
@@ -391,7 +391,7 @@ async function clusterLosses(check: Check): Promise<void> {
       async (copies) => {
         for (const [at, member] of copies.cluster.members.entries()) {
           replace(member, "member/wal", behind);
-          replace(member, "member/store", databases[at]!);
+          replace(member, "member/snap/etclite/store", databases[at]!);
         }
         await copies.startAll();
         await assertHealed(copies, Math.max(...databases));
@@ -436,7 +436,11 @@ async function clusterLosses(check: Check): Promise<void> {
       new RegExp(`a majority has lost writes that this member has, up to revision ${revision}`),
     );
     await copies.cluster.close();
-    assert.ok(readdirSync(join(member.dataDir, "member")).some((name) => /^(store$|lost-)/.test(name)));
+    assert.ok(
+      readdirSync(join(member.dataDir, "member", "snap", "etclite")).some((name) =>
+        /^(store$|lost-)/.test(name),
+      ),
+    );
   });
   for (const wal of ["short", "missing"] as const) {
     await check(

@@ -30,7 +30,8 @@ before(async () => {
     await using etcd = await Etcd.start({ dataDir: made });
     for (const key of half) await etcd.client.kv.put(key, key);
     await etcd.close();
-    if (half[0] === keys[0]) cpSync(join(made, "member", "store"), olderStore, { recursive: true });
+    if (half[0] === keys[0])
+      cpSync(join(made, "member", "snap", "etclite", "store"), olderStore, { recursive: true });
   }
 });
 
@@ -111,7 +112,7 @@ describe("a store that lost entries recorded as synced in the WAL", () => {
     const dataDir = await withLog("behind", ({ lastIndex, lastTerm }) => ({
       snapshot: { index: lastIndex, term: lastTerm, confState: emptyConfState },
     }));
-    const store = join(dataDir, "member", "store");
+    const store = join(dataDir, "member", "snap", "etclite", "store");
     rmSync(store, { recursive: true });
     cpSync(olderStore, store, { recursive: true });
     assert.equal(await assertStarts(dataDir), 7);

@@ -5,10 +5,11 @@ import type { Random } from "../../framework/random.ts";
 
 /** Overwrites up to 64 bytes of a WAL or backend file and returns a description of the change. */
 export function corruptFile(dataDir: string, random: Random): string {
-  const member = join(dataDir, "member");
-  const dirs = readdirSync(member).filter((name) => name === "wal" || name.startsWith("store"));
+  const stores = join(dataDir, "member", "snap", "etclite");
+  const databases = readdirSync(stores).filter((name) => name.startsWith("store"));
+  const dirs = [join(dataDir, "member", "wal"), ...databases.map((name) => join(stores, name))];
   const files = dirs
-    .flatMap((dir) => readdirSync(join(member, dir)).map((name) => join(member, dir, name)))
+    .flatMap((dir) => readdirSync(dir).map((name) => join(dir, name)))
     .filter((path) => !path.endsWith("-shm") && statSync(path).isFile() && statSync(path).size > 0);
   const path = random.pick(files);
   const at = random.below(statSync(path).size);

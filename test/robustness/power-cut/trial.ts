@@ -106,7 +106,7 @@ async function recover({ guest, fileSystem }: TrialOptions, image: Image, dir: s
   guest.disk.load(image);
   // The reserve holds megabytes of random bytes that no start reads.
   await guest.run(
-    `device=${devices.withoutFua}; ${fileSystem.mount}; rm -f ${filesDir}/data/member/reserve*`,
+    `device=${devices.withoutFua}; ${fileSystem.mount}; rm -f ${filesDir}/data/member/snap/etclite/reserve*`,
   );
   await guest.copyOut(filesDir, dir).finally(() => guest.run(fileSystem.unmount));
 }

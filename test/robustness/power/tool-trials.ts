@@ -15,7 +15,7 @@ const snapshotFile = "snapshots/saved.db";
 const contextFile = "config/ctl.yaml";
 const rotatedLog = "logs/etcd-2026-01-02T03-04-05.006.log";
 
-const positionFile = "member/backup-position";
+const positionFile = "member/snap/etclite/backup-position";
 
 const rotatedText = "a line of the rotated log\n".repeat(1000);
 

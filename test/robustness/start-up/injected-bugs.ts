@@ -17,7 +17,7 @@ interface Bug {
 export const bugs: readonly Bug[] = [
   {
     rule: "nothing is deleted",
-    check: "state/1/auto/restore/stopped store+wal renamed",
+    check: "state/1/auto/restore/stopped snap/etclite/store+wal renamed",
     patch: ["server/datadir/quarantine.ts", "!found.hasRun && own.every(", "!found.hasRun && own.some("],
   },
   {

@@ -101,6 +101,11 @@ export class Member {
     return join(this.dataDir, "member", name);
   }
 
+  /** The path of a database or of a small file. */
+  storePath(name = ""): string {
+    return join(this.path("snap/etclite"), name);
+  }
+
   configure(once: Settings = {}): void {
     const settings = {
       name: this.name,

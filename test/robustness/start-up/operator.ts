@@ -124,7 +124,7 @@ export class Operator {
   }
 
   #storeId(): string | undefined {
-    const path = this.#member.path("id");
+    const path = this.#member.storePath("id");
     return existsSync(path) ? readFileSync(path, "utf8") : undefined;
   }
 
@@ -132,7 +132,9 @@ export class Operator {
   async #untilChanged(ended: Promise<unknown>): Promise<void> {
     const member = this.#member;
     mkdirSync(member.dataDir, { recursive: true });
-    const dirs = [member.dataDir, member.path(), member.path("wal")].filter((dir) => existsSync(dir));
+    const dirs = [member.dataDir, member.path(), member.storePath(), member.path("wal")].filter((dir) =>
+      existsSync(dir),
+    );
     let left = this.#random.between(1, dirs.length === 1 ? 2 : 16);
     const { promise, resolve } = Promise.withResolvers<void>();
     const watchers = dirs.map((dir) =>

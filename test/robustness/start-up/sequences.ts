@@ -47,7 +47,7 @@ const steps = {
   async corrupt(context: Context) {
     const { site } = context;
     for (const file of filesIn(site.first.path()))
-      if (/member\/store(\.2)?\/store\.db/.test(file)) faults.zeroed(file);
+      if (/etclite\/store(\.2)?\/store\.db/.test(file)) faults.zeroed(file);
     site.first.notePrecious();
     if (site.shape.size === 1 && site.shape.backup !== "restore") await recover(context);
   },
@@ -175,7 +175,7 @@ export const stepNames = Object.keys(steps) as Step[];
 
 async function force({ site, operator }: Context): Promise<void> {
   for (const { dataDir } of site.peers) remove(dataDir);
-  remove(site.first.path("forced"));
+  remove(site.first.storePath("forced"));
   site.first.notePrecious();
   await operator.force();
   site.checkKeys(await operator.recover());

@@ -37,7 +37,7 @@ const origins = {
     await site.serve();
     await site.write();
     await site.stop();
-    faults.zeroed(site.first.path("store/store.db"));
+    faults.zeroed(site.first.storePath("store/store.db"));
     await mustExec(site.binary, ["utl", "repair", "--data-dir", site.first.dataDir]);
   },
   async converted(site: ObservedCluster) {
@@ -53,7 +53,7 @@ const origins = {
     // A running leader retains the entries of a follower that was active in the last two election timeouts.
     await site.stop();
     await site.serve();
-    assert(existsSync(site.first.path("store.2")), "the leader has sent no snapshot");
+    assert(existsSync(site.first.storePath("store.2")), "the leader has sent no snapshot");
   },
 };
 export type Origin = keyof typeof origins;
@@ -81,11 +81,11 @@ export async function stateTrials(site: ObservedCluster, origin: Origin): Promis
   await (origin === "killed" ? site.kill() : site.stop());
   const [{ keys, issued }, image] = [site, join(site.dir, "image")];
   copy(site.disks, image);
-  const entries = entriesIn(first.path()).filter((name) => !/^(lost|corrupt)-/.test(name));
-  const both = entries.filter((name) => /^(wal|store|store\.2)$/.test(name));
+  const entries = entriesIn(first.path()).filter((name) => !/(^|\/)(lost|corrupt)-/.test(name));
+  const both = entries.filter((name) => /^wal$|\/store(\.2)?$/.test(name));
   const bothFiles = entries.filter((name) => /^wal\/.*\.wal$|\/store\.db$/.test(name));
   const hasBytes = (name: string) => filesIn(first.path(name)).some((file) => statSync(file).size > 0);
-  return [...entries.map((name) => [name]), both, bothFiles].flatMap((names) =>
+  return [...entries.map((name) => [name]), both, bothFiles, ["snap", "wal"]].flatMap((names) =>
     Object.entries(faults)
       .filter(([fault]) => /missing|renamed/.test(fault) || names.some(hasBytes))
       .map(([fault, inject]) => ({

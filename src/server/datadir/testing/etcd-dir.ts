@@ -20,7 +20,7 @@ export async function createEtcdDir(dir: string, history = twoKeys()): Promise<s
   const member = join(etcliteDir, "member");
   const term = 2 as Term;
   mkdirSync(member, { recursive: true });
-  const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
+  const backend = await openBackend({ kind: "sqlite", dir: join(member, "snap", "etclite", "store") });
   history.meta("meta", "confState", '{"voters":[42],"auto_leave":false}');
   await backend.write({ ...history.memtable(), appliedIndex: 5 as RaftIndex, appliedTerm: term });
   await backend.close();

@@ -150,13 +150,13 @@ const crashedEarly: Check = {
     // A member reads this table when it starts, but not when it follows the log.
     const lock = await scene.hold("BEGIN; LOCK etclite.snapshot");
     member.resume();
-    const marker = join(member.dataDir, "member", "shared-log.json");
+    const marker = join(member.dataDir, "member", "snap", "etclite", "shared-log.json");
     await eventually("the member records the loss", () => readFileSync(marker, "utf8").includes("lost"));
     await member.kill();
     await lock.query("COMMIT");
     assert.deepEqual(quarantinesOf(member), []);
     // The store is written with a delay, so it may lack the lost entries.
-    rmSync(join(member.dataDir, "member", "store"), { recursive: true });
+    rmSync(join(member.dataDir, "member", "snap", "etclite", "store"), { recursive: true });
     await scene.start(member);
     assert.deepEqual(await scene.agreedKeys({ hasLostWrites: true }), { kept: "1", new: "1" });
     assert.ok((await member.client.status()).raftTerm > seen.raftTerm);

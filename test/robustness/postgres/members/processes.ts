@@ -126,7 +126,7 @@ async function corruptCache(scene: SharedLogCluster, corrupt: (file: Buffer) => 
   const written = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`key${n}`, `<value ${n}>`]));
   for (const [key, value] of Object.entries(written)) await member.client.put(key, value);
   await member.server!.stop();
-  const path = join(member.dataDir, "member", "store", "store.db");
+  const path = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
   const file = readFileSync(path);
   corrupt(file);
   writeFileSync(path, file);

@@ -103,9 +103,9 @@ export class SharedLogCluster {
 
 /** The directories into which a member has moved unusable data. */
 export const quarantinesOf = ({ dataDir }: ClusterMember): string[] =>
-  readdirSync(join(dataDir, "member"))
+  readdirSync(join(dataDir, "member", "snap", "etclite"))
     .filter((name) => name.startsWith("lost-"))
-    .map((name) => join(dataDir, "member", name));
+    .map((name) => join(dataDir, "member", "snap", "etclite", name));
 
 export function partOf(checks: readonly Check[]): Part {
   return async ({ report, binary, dir }) => {
