@@ -2,7 +2,7 @@
  * The better-sqlite3 driver, for Node versions without node:sqlite. It is a native addon that users must
  * install themselves. The module name is computed, so that bundlers do not include it in the executable.
  */
-import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
+import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
 
 interface BetterDatabase {
   exec(sql: string): void;
@@ -20,8 +20,8 @@ export async function openDriver(): Promise<SqliteDriver> {
   const { default: Database } = (await import(specifier)) as BetterModule;
   return {
     name: "better-sqlite3",
-    open: (file, { readOnly }): SqliteDatabase => {
-      const db = new Database(file, { readonly: readOnly });
+    open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
+      const db = new Database(ignoresWal ? immutableUri(file) : file, { readonly: readOnly });
       return {
         exec: (sql) => {
           db.exec(sql);

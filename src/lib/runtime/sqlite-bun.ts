@@ -1,12 +1,16 @@
 /** The bun:sqlite driver. */
-import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
+import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
+
+/** SQLITE_OPEN_READONLY and SQLITE_OPEN_URI. */
+const readOnlyUriFlags = 0x01 | 0x40;
 
 export async function openDriver(): Promise<SqliteDriver> {
   const { Database } = await import("bun:sqlite");
   return {
     name: "bun:sqlite",
-    open: (file, { readOnly }): SqliteDatabase => {
-      const db = new Database(file, readOnly ? { readonly: true } : { readwrite: true, create: true });
+    open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
+      const mode = readOnly ? { readonly: true } : { readwrite: true, create: true };
+      const db = ignoresWal ? new Database(immutableUri(file), readOnlyUriFlags) : new Database(file, mode);
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,

@@ -2,7 +2,10 @@
 
 declare module "bun:sqlite" {
   export class Database {
-    constructor(file: string, options: { readonly?: boolean; readwrite?: boolean; create?: boolean });
+    constructor(
+      file: string,
+      options: { readonly?: boolean; readwrite?: boolean; create?: boolean } | number,
+    );
     exec(sql: string): void;
     prepare(sql: string): import("./sqlite.ts").SqliteStatement;
     close(throwOnError?: boolean): void;

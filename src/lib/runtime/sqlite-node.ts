@@ -4,7 +4,7 @@
  * Deno's `iterate` treats an SQLite error (such as a corrupt page) as the end of the rows, so on Deno all
  * rows are fetched at once.
  */
-import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
+import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
 
 export async function openDriver(): Promise<SqliteDriver> {
   const { DatabaseSync } = withoutWarning(() => process.getBuiltinModule("node:sqlite"));
@@ -14,8 +14,8 @@ export async function openDriver(): Promise<SqliteDriver> {
   probe.close();
   return {
     name: "node:sqlite",
-    open: (file, { readOnly }): SqliteDatabase => {
-      const db = new DatabaseSync(file, { readOnly });
+    open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
+      const db = new DatabaseSync(ignoresWal ? immutableUri(file) : file, { readOnly });
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => {

@@ -6,6 +6,7 @@
  * blobs. (Reading every integer as a bigint costs more than the rest of the row.) Blobs are returned as
  * Uint8Array.
  */
+import { pathToFileURL } from "node:url";
 
 export type SqliteParameter = number | string | Uint8Array | null;
 export type SqliteValue = number | string | Uint8Array | null;
@@ -34,9 +35,15 @@ export interface SqliteDatabase {
 
 export interface SqliteDriver {
   readonly name: SqliteDriverName;
-  /** Opens `file`, creating it if necessary unless `readOnly` is set. */
-  open(file: string, options: { readonly readOnly: boolean }): SqliteDatabase;
+  /**
+   * Opens `file`, creating it if necessary unless `readOnly` is set. With `ignoresWal`, a read-only connection takes no locks, and
+   * reads the database file alone. better-sqlite3 cannot do that, and throws.
+   */
+  open(file: string, options: { readonly readOnly: boolean; readonly ignoresWal?: boolean }): SqliteDatabase;
 }
+
+/** The name under which SQLite opens `file` without its -wal file. @see https://sqlite.org/uri.html */
+export const immutableUri = (file: string): string => `${pathToFileURL(file).href}?immutable=1`;
 
 export const sqliteDriverNames = ["bun:sqlite", "node:sqlite", "better-sqlite3"] as const;
 export type SqliteDriverName = (typeof sqliteDriverNames)[number];

@@ -43,6 +43,8 @@ export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
 
 const otherWaysOut =
   "move the data directory aside, and then restore a backup, or replace this member if its cluster has a quorum";
+const afterCopy =
+  "If a copy was unpacked over later data, empty member/snap and the WAL's directory, and unpack it again";
 const lastResort = "--force-new-cluster starts a single-member cluster with what is left";
 
 /**
@@ -158,12 +160,12 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   const lacksKnownWrites = log.endIndex > appliedIndex || isCorruptAtEnd;
   if (isSoleVoter && lacksKnownWrites && !isForced)
     throw reject(
-      `Restore a backup, or run \`etclite utl repair\` to continue without the lost writes. ${lastResort}`,
+      `Restore a backup, or run \`etclite utl repair\` to continue without the lost writes. ${afterCopy}. ${lastResort}`,
     );
 
   const lacksSnapshot = log.snapshotIndex > log.last.index;
   if (lacksSnapshot && !isForced)
-    throw reject(`The database has lost synced writes: ${otherWaysOut}. ${lastResort}`);
+    throw reject(`The database has lost synced writes: ${otherWaysOut}. ${afterCopy}. ${lastResort}`);
 
   // A forced start bumps the revision later, after it has applied the remaining entries.
   const hasOnlyDatabase = isSoleVoter && log.entries.length === 0;

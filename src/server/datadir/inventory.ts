@@ -5,6 +5,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
+import { hasLeftoverWal } from "../../storage/backend/sqlite/leftover-wal.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
 import { parseSegmentName } from "../../storage/wal/segment-name.ts";
 import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
@@ -31,12 +32,21 @@ export interface Entry {
   readonly kind: EntryKind;
 }
 
+/** A file or directory that is to be set aside. */
+export interface Movable {
+  readonly path: string;
+  /** The parent of its quarantine, on the same disk. Default: its own parent. */
+  readonly quarantineIn?: string;
+}
+
 interface Database {
   readonly dir: string;
   /** The total size of its files. */
   readonly bytes: number;
   /** False if SQLite's file is missing or empty. */
   readonly hasFile: boolean;
+  /** The path of SQLite's -wal file, if it belongs to a database file that has been replaced since. */
+  readonly leftoverWal: string | undefined;
 }
 
 export interface Inventory extends DataPaths, WalBinding {
@@ -132,7 +142,10 @@ async function describeDatabase(dir: string): Promise<Database> {
 
   const at = files.indexOf(databaseFileName);
   const hasFile = at >= 0 && stats[at]?.size !== 0;
-  return { dir, bytes, hasFile };
+
+  const file = join(dir, databaseFileName);
+  const isLeftover = hasFile && (await hasLeftoverWal(file));
+  return { dir, bytes, hasFile, leftoverWal: isLeftover ? `${file}-wal` : undefined };
 }
 
 async function findGuard(member: string): Promise<Inventory["guard"]> {

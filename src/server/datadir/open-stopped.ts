@@ -97,6 +97,10 @@ export async function storeOf(dataDir: string): Promise<string> {
     const what = isInstalling ? "a leader's snapshot" : "a repaired database";
     throw new Error(`${what} is being installed in ${stores}: start the server once, so that it is finished`);
   }
+  const leftover = databases[0]?.leftoverWal;
+  if (leftover !== undefined) {
+    throw new Error(`${leftover} is left over from a database that has been replaced by a copy: move it away, or start the server once`);
+  }
   const dir = databases[0]?.dir ?? join(stores, names.database);
   if (await exists(join(dir, "store.db"))) return dir;
   if (found.etcd === "data") {

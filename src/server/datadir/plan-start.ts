@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { databaseIn, walDirIn } from "./etcd-guard-file.ts";
-import { type Entry, entriesOfKind, hasEntry, type Inventory } from "./inventory.ts";
+import { entriesOfKind, hasEntry, type Inventory, type Movable } from "./inventory.ts";
 import { names, type Operation, stagingDirOf } from "./layout.ts";
 
 export type StartSettings = Pick<
@@ -18,7 +18,7 @@ export type StartSettings = Pick<
 /** After any step but the last three, the member takes a new inventory and decides again. */
 export type StartStep =
   | { readonly action: "discard restore" | "finish repair" | "convert" }
-  | { readonly action: "set aside"; readonly entries: readonly Entry[]; readonly reason: string }
+  | { readonly action: "set aside"; readonly entries: readonly Movable[]; readonly reason: string }
   /** `error` is a LostDataError if the data is unusable. */
   | { readonly action: "refuse"; readonly error: Error }
   /** There is no data. The peers and the backup decide whether the member bootstraps, joins or restores. */
@@ -65,6 +65,12 @@ function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
     const entries = found.entries.filter(({ path }) => path === remains.dir);
     const reason = `the database file in ${remains.dir} is missing or empty`;
     return { action: "set aside", entries, reason };
+  }
+
+  const leftover = databases.find(({ leftoverWal }) => leftoverWal !== undefined)?.leftoverWal;
+  if (leftover !== undefined) {
+    const reason = `${leftover} is left over from a database that has been replaced by a copy`;
+    return { action: "set aside", entries: [{ path: leftover, quarantineIn: found.stores }], reason };
   }
 
   if (databases.length > 0 || found.hasWal) return { action: "open", isForced };

@@ -8,7 +8,7 @@ import { exists } from "../../lib/runtime/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";
-import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
+import { type Entry, entriesOfKind, type Inventory, type Movable, takeInventory } from "./inventory.ts";
 import {
   dirsOf,
   isSeparateDisk,
@@ -22,11 +22,13 @@ import {
  * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those directories. Their parents may
  * be mount points, which cannot be renamed.
  */
-export async function setAside(entries: readonly Pick<Entry, "path">[], now = new Date()): Promise<string[]> {
-  const parents = [...new Set(entries.map(({ path }) => dirname(path)))];
+export async function setAside(entries: readonly Movable[], now = new Date()): Promise<string[]> {
+  const parentOf = ({ path, quarantineIn }: Movable) => quarantineIn ?? dirname(path);
+  const parents = [...new Set(entries.map(parentOf))];
   const name = await freeQuarantineName(parents, now);
-  for (const { path } of entries) {
-    const to = join(dirname(path), name);
+  for (const entry of entries) {
+    const { path } = entry;
+    const to = join(parentOf(entry), name);
     await nodeDisk.makeDir(to);
     await nodeDisk.rename(path, join(to, basename(path)));
     await nodeDisk.syncDir(to);

@@ -47,6 +47,18 @@ describe("openWal", () => {
     assert.deepEqual(log.files(), ["0000000000000000-00000000000001f5.wal"]);
   });
 
+  it("keeps the segments before a gap while the store is older than those after it", async () => {
+    const log = await longLog(40);
+    await log.save({ snapshot: snapshotAt(40, 1) });
+    const [first, second] = log.files();
+    await log.disk.remove(`${logDir}/${second}`);
+
+    await log.reopen(2);
+    assert.ok(log.files().includes(first!));
+    await log.reopen(40);
+    assert.ok(!log.files().includes(first!));
+  });
+
   it("returns the saved state", async () => {
     const log = new SmallLog();
     await log.open();

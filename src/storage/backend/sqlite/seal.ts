@@ -34,6 +34,8 @@ interface Seal extends Totals {
    * Set if the writer closed the database. All other changes were checkpointed before this seal was written.
    */
   readonly isClosed?: true;
+  /** `state` of the closed database that the writer has opened, until a checkpoint has changed that file. */
+  readonly closedState?: number | undefined;
 }
 
 /** Why a seal is written: as part of a regular transaction, before a checkpoint, or before closing. */
@@ -44,6 +46,7 @@ export class SealWriter {
   isClosed: boolean;
   readonly #file: string;
   readonly #put: SqliteStatement;
+  #closedState: number | undefined;
   #committed: Totals;
   #pending: Totals;
 
@@ -52,6 +55,7 @@ export class SealWriter {
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
+    this.#closedState = seal?.isClosed ? seal.state : seal?.closedState;
     const { metaSum, removedRows } = seal ?? countTotals(db, state);
     this.#committed = { metaSum, removedRows };
     this.#pending = { ...this.#committed };
@@ -73,12 +77,18 @@ export class SealWriter {
       ...this.#pending,
       state: stateChecksum(state),
       fileId,
+      closedState: this.#closedState,
       ...(occasion === "transaction" && { mtimeNs }),
       ...(occasion === "close" && { isClosed: true }),
     };
     const value = new TextEncoder().encode(JSON.stringify(seal));
     this.#put.run(sealBucket, sealKey, value, metaRowChecksum(sealBucket, sealKey, value));
     this.isClosed = occasion === "close";
+  }
+
+  /** Call after a complete checkpoint. */
+  onCheckpoint(): void {
+    this.#closedState = undefined;
   }
 
   commit(): void {
@@ -117,6 +127,23 @@ export function isCopy(db: SqliteDatabase, file: string, walBytes: number | unde
 export function isOtherFile(db: SqliteDatabase, file: string): boolean {
   const seal = readSeal(db);
   return seal !== undefined && seal.fileId !== identify(file).fileId;
+}
+
+/** Identifies the contents of a closed database. Undefined if `db` is not closed. */
+export function closedStateOf(db: SqliteDatabase): number | undefined {
+  const seal = readSeal(db);
+  return seal?.isClosed ? seal.state : undefined;
+}
+
+/** Whether the -wal file of `db` was written on top of `file`, a closed database with `closedState`. */
+export function continuesClosedFile(db: SqliteDatabase, file: string, closedState: number): boolean {
+  const seal = readSeal(db);
+  if (seal === undefined) return false;
+  if ((seal.isClosed ? seal.state : seal.closedState) === closedState) return true;
+
+  // Nobody has replaced the file, so its disk has lost a checkpoint. The -wal file may have the only copy of later writes.
+  const { fileId, mtimeNs } = identify(file);
+  return seal.fileId === fileId && seal.mtimeNs === mtimeNs;
 }
 
 /** Compares the seal with the tables. Scans `log` and `meta`. */

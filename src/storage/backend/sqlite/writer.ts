@@ -415,6 +415,7 @@ export class SqliteWriter {
       if (this.#runCheckpoint(mode)) {
         this.#durable = this.#state;
         this.#idleWalBytes = 0;
+        this.#seal.onCheckpoint();
         // The first commit shortens the file to `walBytesMax`, so it exceeds that again only when it is full.
         if (mode === "RESTART") this.#writeSeal("transaction");
       }
