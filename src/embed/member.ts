@@ -174,6 +174,7 @@ async function startOn(options: MemberOptions, data: DataDir, mode: StartMode = 
     failure ??= error;
     failed.resolve(error);
   };
+  void data.replaced.then(onFatal);
   try {
     const startup = {
       ...options,

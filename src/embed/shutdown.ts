@@ -1,4 +1,5 @@
 /** Stops a member's components, both after a failed start and on request. */
+import { DirReplacedError } from "../lib/runtime/dir-claim.ts";
 
 /** Stops one component, and gives its in-flight work up to `graceMs` to complete. */
 type StopStep = (graceMs: number) => Promise<void> | void;
@@ -19,7 +20,7 @@ export class Shutdown {
   /**
    * Runs the steps once, one at a time, in reverse order of registration. A step that fails does not prevent
    * the remaining ones.
-   * @throws the first error of a step.
+   * @throws the first error of a step, or a DirReplacedError, which explains the others.
    */
   run(graceMs: number): Promise<void> {
     this.#finished ??= this.#runSteps(graceMs);
@@ -35,6 +36,6 @@ export class Shutdown {
         errors.push(error);
       }
     }
-    if (errors.length > 0) throw errors[0];
+    if (errors.length > 0) throw errors.find((error) => error instanceof DirReplacedError) ?? errors[0];
   }
 }

@@ -1,12 +1,12 @@
 /** Runs the recovery loop on real disks and ports, for the binary, `Etcd.start` and `EtcdCluster` alike. */
 
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "../config/config.ts";
 import { checkIgnoredSettings } from "../config/ignored-settings.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
+import { rm } from "../lib/runtime/claimed-files.ts";
 import { exists } from "../lib/runtime/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { CorruptionError } from "../codec/errors/etcd-error.ts";
+import { DirReplacedError } from "../lib/runtime/dir-claim.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
@@ -20,6 +21,7 @@ const unexpected = (): never => assert.fail("the loop has taken an unexpected st
 function run(
   changes: Partial<Host>,
   corruption = { lasting: undefined as Error | undefined, isSingleMember: true },
+  stopError?: Error,
 ) {
   const [clock, stopping] = [new FakeClock(), new AbortController()];
   const store = { revision: 100 };
@@ -31,7 +33,10 @@ function run(
     started: Promise.resolve(),
     failed: never(),
     removed: never(),
-    stop: async () => void store.revision++,
+    async stop() {
+      store.revision++;
+      if (stopError) throw stopError;
+    },
   } as unknown as RecoveringMember;
 
   const ended = runRecovery({
@@ -92,6 +97,11 @@ describe("the recovery loop", () => {
     assert.deepEqual(required, [101]);
     assert.equal(loop.checks.length, 2, "the member serves its old data again");
     await loop.stop();
+  });
+
+  it("does not repair a directory that has taken the place of the corrupt one", async () => {
+    const loop = run({}, { lasting, isSingleMember: true }, new DirReplacedError("member"));
+    await Promise.all([assert.rejects(loop.ended, DirReplacedError), loop.advance(4_000)]);
   });
 
   it("does not stop a corrupt member that has peers", async () => {

@@ -1,6 +1,7 @@
 /** The one loop that starts, stops, repairs, restores and restarts a member. It performs the steps of `decide`, and has no policy. */
 import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
+import { DirReplacedError } from "../lib/runtime/dir-claim.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
 import type { RevisionBump } from "../replication/raft/revision-bump.ts";
 import { afterBump, type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";
@@ -219,8 +220,10 @@ class RecoveryLoop<Member extends RecoveringMember> {
     try {
       await run.close();
     } catch (error) {
-      // After a failure, the shutdown usually fails for the same reason.
-      if (next.state !== "failed") return { member: failedWith(error, true) };
+      // After a failure, the shutdown usually fails for the same reason. But if other data has taken the place of the member's,
+      // the member must exit instead of repairing or replacing that.
+      if (next.state !== "failed" || error instanceof DirReplacedError)
+        return { member: failedWith(error, true) };
     }
 
     const stoppedToHeal = next.state === "failed" && next.servedRevision !== undefined;

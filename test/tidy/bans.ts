@@ -140,6 +140,13 @@ const bans: readonly Ban[] = [
     in: "code and strings",
   },
   {
+    pattern:
+      /^import \{[^}]*\b(?:appendFile|open|rename|rm|truncate|unlink|writeFile)\b[^}]*\} from "node:fs\/promises"/m,
+    reason: "change a data directory through lib/runtime/claimed-files.ts, which notices if it was replaced",
+    where: (source) => product(source) && source.path.startsWith("src/server/datadir/"),
+    in: "code and strings",
+  },
+  {
     pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|todo): /,
     reason: "tests must not be focused or disabled",
     where: testFile,

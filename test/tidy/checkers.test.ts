@@ -171,6 +171,7 @@ describe("bans", () => {
     ["src/api/grpc/a.ts", "cause.message.includes(text)"],
     ["src/api/grpc/a.ts", "texts.has(error.message)"],
     ["src/server/a.ts", "await mkdir(dir, { recursive: true });"],
+    ["src/server/datadir/a.ts", 'import { rm, stat } from "node:fs/promises";'],
     ["docs/a.md", `see ${"/ro"}${"ot"}/x`],
     ["docs/a.md", `in ${"/wo"}${"rk"}/main`],
     ["package.json", `https://registry.npm${"js"}.org/x`],

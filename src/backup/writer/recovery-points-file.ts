@@ -2,11 +2,12 @@
  * Persists a member's recovery points, so that entries not yet backed up keep their timestamps across a
  * restart. Writes are best-effort: a lost line only reduces the precision of point-in-time recovery.
  */
-import { appendFile, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { appendFile } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import type { RecoveryPoint } from "../names.ts";
 

@@ -28,6 +28,8 @@ import {
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../disk.ts";
+import { claimed } from "./claimed-files.ts";
+import { claimOf, type DirClaim } from "./dir-claim.ts";
 import { flushDriveCache } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";
@@ -87,6 +89,10 @@ export async function writeAll(writeSome: WriteSome, bytes: Uint8Array, position
   }
 }
 
+const openFile = claimed((path: string, flags: number) =>
+  promisified<number>((done) => open(path, flags, fileMode, done)),
+);
+
 function writerOf(fd: number): WriteSome {
   return (bytes, offset, position) =>
     promisified<number>((done) => write(fd, bytes, offset, bytes.length - offset, position, done));
@@ -95,6 +101,7 @@ function writerOf(fd: number): WriteSome {
 class NodeFile implements DiskFile {
   readonly #path: string;
   readonly #fd: number;
+  readonly #claim: DirClaim | undefined;
   /** Undefined until the first durable write. */
   #writesThrough: boolean | undefined;
   /** Opened with O_DSYNC on the first durable write that needs it. */
@@ -105,6 +112,7 @@ class NodeFile implements DiskFile {
   constructor(path: string, fd: number) {
     this.#path = path;
     this.#fd = fd;
+    this.#claim = claimOf(path);
   }
 
   async size(): Promise<number> {
@@ -124,6 +132,7 @@ class NodeFile implements DiskFile {
   }
 
   write(bytes: Uint8Array, position: number): Promise<void> {
+    this.#claim?.noteWrite();
     return writeAll(writerOf(this.#fd), bytes, position);
   }
 
@@ -135,16 +144,15 @@ class NodeFile implements DiskFile {
       return;
     }
 
+    this.#claim?.noteWrite();
     if (SectorWriter.takes(bytes, position) && (await this.#writeSectors(bytes, position))) return;
-    this.#durableFd ??= await promisified<number>((done) =>
-      open(this.#path, constants.O_WRONLY | constants.O_DSYNC, done),
-    );
+    this.#durableFd ??= await openFile(this.#path, constants.O_WRONLY | constants.O_DSYNC);
     await writeAll(writerOf(this.#durableFd), bytes, position);
   }
 
   /** Returns false if the caller must fall back to a buffered write. */
   async #writeSectors(bytes: Uint8Array, position: number): Promise<boolean> {
-    if (this.#sectors === undefined) this.#sectors = (await SectorWriter.open(this.#path)) ?? null;
+    if (this.#sectors === undefined) this.#sectors = (await claimed(SectorWriter.open)(this.#path)) ?? null;
     if (this.#sectors === null) return false;
     if (await this.#sectors.write(bytes, position)) return true;
     await this.#sectors.close();
@@ -199,17 +207,16 @@ async function makeDir(dir: string): Promise<void> {
 
 export const nodeDisk: Disk = {
   list: (dir) => promisified<string[]>((done) => readdir(dir, done)),
-  makeDir,
-  open: async (path, mode) =>
-    new NodeFile(path, await promisified<number>((done) => open(path, openFlags[mode], fileMode, done))),
-  rename: async (from, to) => {
+  makeDir: claimed(makeDir),
+  open: async (path, mode) => new NodeFile(path, await openFile(path, openFlags[mode])),
+  rename: claimed(async (from: string, to: string) => {
     await promisified<void>((done) =>
       rename(from, to, done as (error: NodeJS.ErrnoException | null) => void),
     );
-  },
-  remove: async (path) => {
+  }),
+  remove: claimed(async (path: string) => {
     await promisified<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
-  },
+  }),
   syncDir,
   async dropCache(path, from) {
     const file = await openHandle(path, "r");

@@ -7,8 +7,9 @@
  * on the same disk.
  */
 import { randomFillSync } from "node:crypto";
-import { type FileHandle, open } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
+import { open } from "./claimed-files.ts";
 import { openLibc } from "./libc.ts";
 
 const chunkBytes = 1024 * 1024;

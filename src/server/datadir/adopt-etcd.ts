@@ -11,9 +11,10 @@
  * the next start removes. A crash after it leaves a complete conversion.
  */
 
-import { link, rm, rmdir, stat } from "node:fs/promises";
+import { link, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { isFileLocked } from "../../lib/runtime/file-lock.ts";

@@ -1,8 +1,9 @@
 /** The disk space for a new database: in a restore, a repair, an import and a rejoin. See docs/operations/sizing.md. */
 
-import { rm, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { diskSpace } from "../../lib/runtime/disk-space.ts";
 import { existingDir } from "../../lib/runtime/exists.ts";

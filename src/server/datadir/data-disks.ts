@@ -3,8 +3,9 @@
  * released when the disk fills up.
  */
 
-import { rename, rm, stat, truncate } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { rename, rm, truncate } from "../../lib/runtime/claimed-files.ts";
 import { diskSpace } from "../../lib/runtime/disk-space.ts";
 import { existingDir } from "../../lib/runtime/exists.ts";
 import { preallocate } from "../../lib/runtime/preallocate.ts";

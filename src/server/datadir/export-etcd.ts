@@ -3,11 +3,12 @@
  * become etcd's WAL. The member keeps its identity.
  */
 
-import { chmod, rm } from "node:fs/promises";
+import { chmod } from "node:fs/promises";
 import { join } from "node:path";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { isWitnessId, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";

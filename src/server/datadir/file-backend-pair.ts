@@ -3,9 +3,10 @@
  * one, and the two then swap roles. A marker file exists next to a backend until it is complete.
  */
 
-import { rm, statfs, writeFile } from "node:fs/promises";
+import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { DiskFile } from "../../lib/disk.ts";
+import { rm, writeFile } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";

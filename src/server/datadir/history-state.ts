@@ -2,9 +2,10 @@
  * How a member's data relates to its backup. The state is stored in a file, which exists only from a revision bump, or from a
  * start without a comparison, until the next upload. recovery/DESIGN.md has the transitions.
  */
-import { rm } from "node:fs/promises";
+
 import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { diskForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";

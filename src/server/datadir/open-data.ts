@@ -1,7 +1,6 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
 import { existsSync, rmSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
@@ -9,6 +8,8 @@ import { writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
+import type { DirClaim } from "../../lib/runtime/dir-claim.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
@@ -41,7 +42,7 @@ import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { abandonAutomaticRestore, rejectIncomplete } from "./staging.ts";
-import { bindWal, lockWalDir } from "./wal-binding.ts";
+import { bindWal, claimDirs, lockWalDir } from "./wal-binding.ts";
 
 export interface DataDir {
   readonly stores: BackendPair;
@@ -69,7 +70,9 @@ export interface DataDir {
    * @throws the errors of `openWal` in storage/wal/open.ts.
    */
   openWal(options: Pick<WalOptions, "metadata" | "onSync">, from: RaftIndex): Promise<OpenedWal>;
-  /** Closes the stores if they are still open, and releases the locks. */
+  /** Resolves if a directory has been moved, deleted or replaced since it was opened. The member must then exit. */
+  readonly replaced: Promise<Error>;
+  /** Closes the stores if they are still open, and releases the locks. @throws DirReplacedError afterwards, if that applies. */
   close(): Promise<void>;
 }
 
@@ -115,7 +118,7 @@ export async function openExistingData(config: Config, logger: Logger): Promise<
 async function openLocked(
   config: Config,
   logger: Logger,
-  { found: paths, step, lockWal, release }: LockedDir,
+  { found: paths, step, claim, lockWal, release }: LockedDir,
   cacheOf?: ClusterId,
 ): Promise<DataDir> {
   const { dataDir: dir, member: memberDir, stores: storesDir, isCache } = paths;
@@ -175,11 +178,18 @@ async function openLocked(
           await opened.wal.close();
           throw error;
         });
+
+        // These reveal directories that are emptied or overwritten in place.
+        claim.pin(join(storesDir, names.storeId));
+        claim.pin(join(paths.log, names.walId));
         return opened;
       },
+      replaced: claim.replaced,
       close() {
         diskMonitor.stop();
-        return closeStores(stores).finally(release);
+        return closeStores(stores)
+          .finally(() => claim.check())
+          .finally(release);
       },
     };
   } catch (error) {
@@ -233,6 +243,7 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
         wal: new MemoryWal(systemClock),
         contents: { ...nothing, metadata, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term, created: true },
       },
+    replaced: new Promise(() => {}),
     close: () => closeStores(stores).finally(() => removeIfCreated(snapshotDir)),
   };
 }
@@ -248,6 +259,7 @@ const closeStores = (stores: BackendPair): Promise<void> =>
 interface LockedDir extends DirLock {
   readonly found: Inventory;
   readonly step: Extract<StartStep, { action: "create" | "open" }>;
+  readonly claim: DirClaim;
   /** Creates and locks the WAL directory, unless it is locked already. `release` also releases that lock. */
   lockWal(): Promise<void>;
 }
@@ -264,8 +276,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   await ensureAccessibleDir("member", member, logger);
 
   const lock = await lockDir(member);
+  const claim = claimDirs(dirs);
   let walLock: DirLock | undefined;
   const release = () => {
+    claim.release();
     walLock?.release();
     lock.release();
   };
@@ -274,6 +288,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
 
     await nodeDisk.makeDir(log);
     walLock = await lockWalDir(log, member);
+    claim.pin(log);
   };
 
   try {
@@ -291,7 +306,8 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
 
       if (needsStoresDir(step)) await nodeDisk.makeDir(found.stores);
       if (step.action === "open" || step.action === "create") {
-        return { found, step, lockWal: () => lockWal(found.log), release };
+        claim.pin(found.stores);
+        return { found, step, claim, lockWal: () => lockWal(found.log), release };
       }
       await performStep(step, found, dirs, logger);
     }

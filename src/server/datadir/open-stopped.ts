@@ -10,7 +10,7 @@ import { isEtcdMember } from "./etcd-guard-file.ts";
 import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
 import { memberDirOf, names } from "./layout.ts";
 import { bindingError, incompleteError } from "./plan-start.ts";
-import { lockWalDir } from "./wal-binding.ts";
+import { claimDirs, lockWalDir } from "./wal-binding.ts";
 
 export interface StoppedDir {
   readonly backend: Backend;
@@ -66,7 +66,12 @@ export async function lockStopped(
     const walLock = (await exists(found.log))
       ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs)
       : undefined;
+
+    const claim = claimDirs({ dataDir, walDir });
+    claim.pin(found.stores);
+    claim.pin(found.log);
     const release = () => {
+      claim.release();
       walLock?.release();
       lock.release();
     };
@@ -99,7 +104,9 @@ export async function storeOf(dataDir: string): Promise<string> {
   }
   const leftover = databases[0]?.leftoverWal;
   if (leftover !== undefined) {
-    throw new Error(`${leftover} is left over from a database that has been replaced by a copy: move it away, or start the server once`);
+    throw new Error(
+      `${leftover} is left over from a database that has been replaced by a copy: move it away, or start the server once`,
+    );
   }
   const dir = databases[0]?.dir ?? join(stores, names.database);
   if (await exists(join(dir, "store.db"))) return dir;

@@ -1,7 +1,8 @@
 /** Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again. */
-import { rm } from "node:fs/promises";
+
 import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";

@@ -1,9 +1,9 @@
 /** Replaces the corrupt database of a stopped single member, for `utl repair` and for a member that heals itself. */
 
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { confirmRead } from "../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";

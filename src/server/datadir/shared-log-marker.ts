@@ -3,12 +3,12 @@
  * not be mistaken for a Raft member's, or the other way round.
  */
 
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { Config } from "../../config/config.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { readState } from "../../lib/runtime/read-state.ts";

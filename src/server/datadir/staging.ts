@@ -7,9 +7,10 @@
  * in `member/snap/member.<operation>`, which becomes `member/snap/etclite`, and the WAL in its final directory.
  */
 
-import { rm, rmdir } from "node:fs/promises";
+import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
+import { rm } from "../../lib/runtime/claimed-files.ts";
 import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";

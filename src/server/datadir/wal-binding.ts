@@ -13,12 +13,12 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { writeTextFile } from "../../lib/disk.ts";
 import { crc32 } from "../../lib/runtime/crc32.ts";
+import { DirClaim } from "../../lib/runtime/dir-claim.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { resolveLinks } from "../../lib/runtime/mounts.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
-import type { DataPaths } from "./layout.ts";
-import { names } from "./layout.ts";
+import { type DataPaths, type MemberDirs, memberDirOf, names } from "./layout.ts";
 
 export interface WalBinding {
   /** Undefined if the file is missing or corrupt. */
@@ -27,6 +27,13 @@ export interface WalBinding {
   readonly walUser: string | undefined;
   /** Whether both directories have the same valid ID. */
   readonly isBound: boolean;
+}
+
+/** Claims a member's directories for this process. The caller holds the lock of `member`, and pins its parts once they exist. */
+export function claimDirs({ dataDir, walDir }: MemberDirs): DirClaim {
+  const claim = new DirClaim(walDir === undefined ? [dataDir] : [dataDir, walDir]);
+  claim.pin(memberDirOf(dataDir));
+  return claim;
 }
 
 /**

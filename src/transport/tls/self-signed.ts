@@ -1,9 +1,9 @@
 /** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while they are valid. */
 
 import { X509Certificate } from "node:crypto";
-import { open, rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
+import { open, rename, rm } from "../../lib/runtime/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { syncHandle } from "../../lib/runtime/drive-cache.ts";
 import { exists } from "../../lib/runtime/exists.ts";

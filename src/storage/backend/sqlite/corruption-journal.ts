@@ -3,8 +3,9 @@
  * writable, and it is in the same directory so that it disappears when the database is replaced.
  */
 
-import { open, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { open } from "../../../lib/runtime/claimed-files.ts";
 import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
 import { syncHandle } from "../../../lib/runtime/drive-cache.ts";

@@ -470,14 +470,14 @@ export class SqliteBackend implements Backend {
   }
 
   async #closeConnections(): Promise<void> {
-    await this.#request({ kind: "checkpoint" }).catch(() => undefined);
-    if ((statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
+    const reply = await this.#request({ kind: "checkpoint" }).catch(() => undefined);
+    if (reply !== undefined && (statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       this.#db.close();
       await this.#client.close();
       return;
     }
-    // The disk has no space for a checkpoint, but the last connection to close would attempt one and fill the
-    // disk. Close the read-only connection last, because it cannot checkpoint.
+    // The last connection to close would attempt a checkpoint, which would fill a full disk, and remove the -wal file, which may be
+    // that of another directory by now. Close the read-only connection last, because it does neither.
     await this.#client.close().finally(() => this.#db.close());
   }
 

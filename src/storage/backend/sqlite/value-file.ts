@@ -11,6 +11,7 @@ import { dirname, join } from "node:path";
 import { type Arena, unclearedBytes } from "../../../lib/arena.ts";
 import { binaryKeyAt, fromBinaryKey } from "../../../lib/binary-key.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
+import { claimOf } from "../../../lib/runtime/dir-claim.ts";
 import { noteGarbage } from "../../../lib/runtime/memory-pressure.ts";
 import type { ValueDigest } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
@@ -57,6 +58,12 @@ export function referenceOf(row: Row): ValueReference | undefined {
   return { valueBytes: Number(numbers[0]), crc32: Number(numbers[1]), crc32c: Number(numbers[2]), extents };
 }
 
+/** The file is opened on first use, when its directory may have been replaced. @throws DirReplacedError, or a `node:fs` error. */
+export function openValueFile(path: string, flags: string | number): number {
+  claimOf(path)?.checkBlocking();
+  return openSync(path, flags, 0o600);
+}
+
 /** Converts a `node:fs` error. */
 export function toValueFileError(error: unknown, path: string): Error {
   const { code, message } = error as NodeJS.ErrnoException;
@@ -96,7 +103,7 @@ export class ValueReader {
   /** Reads `extents` until they end or `into` is full, without verification. Returns false at the end of the file. */
   read(extents: readonly Extent[], into: Uint8Array): boolean {
     try {
-      this.#descriptor ??= openSync(this.#path, "r");
+      this.#descriptor ??= openValueFile(this.#path, "r");
       let at = 0;
       for (const { start, end } of extents) {
         // The distance from an offset in `into` to its offset in the file.

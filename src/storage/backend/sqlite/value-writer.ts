@@ -7,7 +7,7 @@
  *    predates it (`beforeReuse`).
  */
 
-import { closeSync, constants, ftruncateSync, openSync, statSync, writeSync } from "node:fs";
+import { closeSync, constants, ftruncateSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { crc32c } from "../../../lib/crc32c.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
@@ -25,6 +25,7 @@ import {
   blocksOf,
   type Extent,
   formatReference,
+  openValueFile,
   referenceOf,
   toValueFileError,
   ValueReader,
@@ -290,7 +291,7 @@ export class ValueWriter {
 
   #open(): number {
     if (this.#descriptor === undefined) {
-      this.#descriptor = openSync(this.#path, constants.O_RDWR | constants.O_CREAT, 0o600);
+      this.#descriptor = openValueFile(this.#path, constants.O_RDWR | constants.O_CREAT);
       suspendAccessTime(this.#path);
       if (this.#options.sync) syncDirBlocking(dirname(this.#path));
     }

@@ -1,3 +1,5 @@
+import { dirname } from "node:path";
+import { DirClaim } from "../../../lib/runtime/dir-claim.ts";
 import { collectNow } from "../../../lib/runtime/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
@@ -35,6 +37,8 @@ const pending: Request[] = [];
 /** The memtable buffers that are shared with the main thread, by slot. */
 const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
+/** Set together with `writer`. */
+let claim: DirClaim;
 /** As last sent to the main thread. */
 let isCheckpointBlocked = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
@@ -67,6 +71,8 @@ async function open(message: WorkerStart): Promise<void> {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
     return;
   }
+  claim = new DirClaim([dirname(start.file)]);
+  claim.pin(start.file);
   send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
   for (const request of pending.splice(0)) handle(request);
 }
@@ -79,7 +85,7 @@ function handle(request: Request): void {
   clearTimeout(idleTimer);
   const bytesBefore = writer.bytesWritten;
   try {
-    send(handleRequest(writer, request));
+    send(request.kind === "close" ? close(writer) : handleClaimed(writer, request));
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
   }
@@ -91,6 +97,21 @@ function handle(request: Request): void {
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
+}
+
+function handleClaimed(open: SqliteWriter, request: Request): Reply {
+  claim.checkBlocking();
+  return handleRequest(open, request);
+}
+
+function close(open: SqliteWriter): Reply {
+  // A writer that fails this check closes without a checkpoint.
+  runMaintenance(() => {});
+  try {
+    return handleRequest(open, { kind: "close" });
+  } finally {
+    claim.release();
+  }
 }
 
 /** Syncs in small increments, because one large fsync would delay the fsyncs of the Raft WAL. */
@@ -114,13 +135,14 @@ function collectAfter(writtenBytes: number): void {
 
 function releaseMemory(): void {
   sharedBuffers.length = 0;
-  runMaintenance(() => writer?.dropCache());
+  if (writer) runMaintenance(() => writer?.dropCache());
   collectNow();
 }
 
 /** Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed read is left to recur. */
 function runMaintenance(action: () => void): void {
   try {
+    claim.checkBlocking();
     action();
   } catch (error) {
     if (!isCorrupt(error)) writer?.fail(error);
