@@ -35,6 +35,11 @@ export const bugs: readonly Bug[] = [
     check: "state/1/new/none/stopped wal missing",
     patch: ["server/datadir/plan-start.ts", "isMissing && !acceptsMissingWal", "isMissing"],
   },
+  {
+    rule: "a replaced directory is left alone",
+    check: "sequence/1/auto/restore move-dir-running",
+    patch: ["lib/runtime/dir-claim.ts", "this.#pins.has(path)) return;", "path !== undefined) return;"],
+  },
 ];
 
 /** Returns the path of a binary with the bug, in `dir`. */

@@ -22,6 +22,7 @@ export type Rule =
   | "nothing is deleted"
   | "nothing stale is served"
   | "no revision repeats"
+  | "a replaced directory is left alone"
   | "the term never falls"
   | "every refusal has a remedy";
 
@@ -65,7 +66,8 @@ export const filesIn = (path: string): string[] =>
     : entriesIn(path)
         .map((name) => join(path, name))
         .filter((file) => statSync(file).isFile());
-const digestOf = (file: string): string => createHash("sha256").update(readFileSync(file)).digest("hex");
+export const digestOf = (file: string): string =>
+  createHash("sha256").update(readFileSync(file)).digest("hex");
 
 export function copy(from: string, to: string): void {
   remove(to);

@@ -1,10 +1,11 @@
 /**
- * `npm run suite -- start-up`: checks four rules on the binary, from what clients and operators observe.
+ * `npm run suite -- start-up`: checks five rules on the binary, from what clients and operators observe.
  *
  * 1. Nothing is deleted that the server cannot create again.
  * 2. No data is served that a reachable peer or backup proves stale, and an offline member still starts.
  * 3. No revision is issued twice, and the term rises with every jump of the revision.
  * 4. Every refusal names the file and a remedy, which leads to a serving member even if it is interrupted.
+ * 5. A server whose directories are replaced changes nothing in the new ones, and exits with the reason.
  */
 
 import assert from "node:assert/strict";
@@ -17,6 +18,7 @@ import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { bugs, compileWith } from "./injected-bugs.ts";
 import { ObservedCluster, remove, type Shape, Violation } from "./observed-cluster.ts";
+import { runbookNames } from "./runbooks.ts";
 import { runSequence, type Step, stepNames } from "./sequences.ts";
 import { originsOf, stateTrials, type Trial } from "./states.ts";
 
@@ -34,7 +36,8 @@ const { options, binary, dir } = setUpSuite(
   `  --only REGEX    the groups: state/MEMBERS/STATE/BACKUP/ORIGIN and sequence/MEMBERS/STATE/BACKUP
   --run REGEX     the trials of each group, such as "store.db zeroed"
   --sample N      run N random trials of each group (default: every state, and 20 sequences)
-  --steps LIST    run this sequence, of ${stepNames.join()}
+  --steps LIST    run this sequence, of ${stepNames.join()},
+                  and of copy|move|empty-dir|snap|wal|parts-running|killed|stopped
   --seed S        repeat the random choices of a run, but not its timing
   --jobs N        groups that run concurrently (default 4)
   --bugs          verify that each rule fails on an injected bug`,
@@ -79,7 +82,8 @@ const groups = shapes.flatMap((shape): Group[] => {
 });
 
 function sequenceTrials(site: ObservedCluster, choices: Random, steps: string | undefined): Trial[] {
-  const draw = () => Array.from({ length: choices.between(2, 5) }, () => choices.pick(stepNames)).join();
+  const drawStep = (): Step => choices.pick<Step>(choices.chance(1 / 3) ? runbookNames : stepNames);
+  const draw = () => Array.from({ length: choices.between(2, 5) }, drawStep).join();
   return (steps ? [steps] : Array.from({ length: Number(options.sample ?? 20) }, draw)).map((name) => ({
     name,
     run(random) {

@@ -6,6 +6,7 @@ import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.t
 import type { Random } from "../../framework/random.ts";
 import { copy, filesIn, type ObservedCluster, remove, Violation } from "./observed-cluster.ts";
 import { forced, Operator } from "./operator.ts";
+import { followRunbook, isRunbook, type Runbook } from "./runbooks.ts";
 import { faults } from "./states.ts";
 
 interface Context {
@@ -170,8 +171,15 @@ const steps = {
     await catchUpLate(context);
   },
 };
-export type Step = keyof typeof steps;
+export type Step = keyof typeof steps | Runbook;
 export const stepNames = Object.keys(steps) as Step[];
+
+async function runStep(name: Step, context: Context): Promise<void> {
+  if (!isRunbook(name)) return steps[name](context);
+
+  await followRunbook(context.site, name);
+  await recover(context);
+}
 
 async function force({ site, operator }: Context): Promise<void> {
   for (const { dataDir } of site.peers) remove(dataDir);
@@ -261,7 +269,7 @@ export async function runSequence(
       await site.uploaded();
       // Offline, only the database has the writes of a lost tail.
       await (name === "offline-lost-tail" || random.chance(0.5) ? site.stop() : site.kill());
-      await steps[name](context);
+      await runStep(name, context);
       await rebuilt(site);
       await site.first.checkPrecious();
       await site.write(1);
