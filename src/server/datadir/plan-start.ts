@@ -39,10 +39,11 @@ export function planStart(found: Inventory, settings: StartSettings): StartStep 
 }
 
 /** Returns undefined if nothing that etcd has written needs a step. */
-function planForEtcdData({ etcd, databases, member }: Inventory): StartStep | undefined {
+function planForEtcdData({ etcd, databases, hasWal, member }: Inventory): StartStep | undefined {
   if (etcd === "data" || etcd === "converting") return { action: "convert" };
 
-  if (etcd === "WAL only" && databases.length === 0) {
+  const isConverted = databases.length > 0 || hasWal;
+  if (etcd === "WAL only" && !isConverted) {
     const problem = `${walDirIn(member)} contains an etcd WAL, but its database, ${databaseIn(member)}, is missing`;
     return refuse(new Error(`${problem}: mount its disk, or move the WAL away`));
   }

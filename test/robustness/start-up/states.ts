@@ -130,8 +130,12 @@ async function checkStart(site: ObservedCluster, random: Random, names: readonly
     throw new Violation("nothing is deleted", `${database} is gone`);
   const [line = stderr, action = ""] = /^start: ([^:]+):.*/m.exec(stdout) ?? [];
   const did = typeof outcome === "string" ? outcome : "served";
+
+  // Without its position in the backup, a member tries to heal, but must not choose a history.
+  const lacksPosition = names.some((name) => /^snap(\/etclite)?$/.test(name));
+  const hasTriedToHeal = action === "heal" && lacksPosition && log.includes("failed to repair or restore");
   assert(
-    agrees(action, typeof outcome !== "string", log, shape),
+    hasTriedToHeal || agrees(action, typeof outcome !== "string", log, shape),
     `utl check printed "${line}", but the server: ${did}`,
   );
   return [action, ...operator.followed].join(", ");
