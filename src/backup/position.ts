@@ -1,6 +1,7 @@
 /**
- * A member's local record of the last upload that it knows of, in the file `backup-position`: its own or a peer's. It identifies the
- * member's history when the WAL does not reach back to the end of the backup. Without it the member starts a separate history.
+ * A member's local record of the last upload that it knows of, in the file `backup-position`: its own or a
+ * peer's. It identifies the member's history when the WAL does not reach back to the end of the backup.
+ * Without it the member starts a separate history.
  */
 
 import { decodeState, encodeState } from "../lib/state-file.ts";

@@ -220,8 +220,8 @@ class RecoveryLoop<Member extends RecoveringMember> {
     try {
       await run.close();
     } catch (error) {
-      // After a failure, the shutdown usually fails for the same reason. But if other data has taken the place of the member's,
-      // the member must exit instead of repairing or replacing that.
+      // After a failure, the shutdown usually fails for the same reason. But if other data has taken the
+      // place of the member's, the member must exit instead of repairing or replacing that.
       if (next.state !== "failed" || error instanceof DirReplacedError)
         return { member: failedWith(error, true) };
     }

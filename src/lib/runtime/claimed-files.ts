@@ -1,4 +1,7 @@
-/** Functions of `node:fs/promises` for files in a data directory. Each rejects with DirReplacedError if that was replaced (dir-claim.ts). */
+/**
+ * Functions of `node:fs/promises` for files in a data directory. Each rejects with DirReplacedError if that
+ * was replaced (dir-claim.ts).
+ */
 import {
   appendFile as plainAppendFile,
   open as plainOpen,

@@ -1,13 +1,15 @@
 /**
- * A process writes only into the directories that it started with. Operators swap a data directory for a restored one while the old
- * process still runs, and a file that it then opened, created or removed by its path would be one of the restored data.
+ * A process writes only into the directories that it started with. Operators swap a data directory for a
+ * restored one while the old process still runs, and a file that it then opened, created or removed by its
+ * path would be one of the restored data.
  *
- * A claim holds some directories and files open, its *pins*, and compares them with what their paths lead to. Once one differs,
- * every use of a path below the claimed directories fails. `nodeDisk` and claimed-files.ts make that check. Open descriptors stay
- * usable, because they lead to the old files. Each thread has its own claims.
+ * A claim holds some directories and files open, its *pins*, and compares them with what their paths lead to.
+ * Once one differs, every use of a path below the claimed directories fails. `nodeDisk` and claimed-files.ts
+ * make that check. Open descriptors stay usable, because they lead to the old files. Each thread has its own
+ * claims.
  *
- * A swap between a check and the following system call is not noticed: only `openat` could rule that out, which neither `node:fs`
- * nor SQLite offers.
+ * A swap between a check and the following system call is not noticed: only `openat` could rule that out,
+ * which neither `node:fs` nor SQLite offers.
  */
 import {
   type BigIntStats,
@@ -22,7 +24,10 @@ import {
 import { stat } from "node:fs/promises";
 import { resolve, sep } from "node:path";
 
-/** A write through an open descriptor needs no check, but the process must notice soon that it writes to the old files. */
+/**
+ * A write through an open descriptor needs no check, but the process must notice soon that it writes to the
+ * old files.
+ */
 const checkAfterWriteMs = 1_000;
 /** FAT stores modification times in steps of 2 s. */
 const timeStepMs = 2_000;
@@ -38,7 +43,9 @@ export class DirReplacedError extends Error {
 
 interface Pin {
   readonly path: string;
-  /** Keeps the inode number from being reused, and from changing on file systems that invent it, such as FAT. */
+  /**
+   * Keeps the inode number from being reused, and from changing on file systems that invent it, such as FAT.
+   */
   readonly descriptor: number;
   readonly stats: BigIntStats;
 }
@@ -69,11 +76,11 @@ export class DirClaim {
   }
 
   /**
-   * Requires `path` to keep leading to the same file or directory. Does nothing if it is pinned already, or cannot be opened.
-   * `release` closes the file, which drops the process's POSIX locks on it.
+   * Requires `path` to keep leading to the same file or directory. Does nothing if it is pinned already, or
+   * cannot be opened. `release` closes the file, which drops the process's POSIX locks on it.
    */
   pin(path: string): void {
-    // Windows lets nobody move or delete open files, nor their directories.
+    // On Windows, open files and their directories cannot be moved or deleted.
     if (process.platform === "win32" || this.#pins.has(path)) return;
 
     try {
@@ -140,8 +147,9 @@ function isReplaced({ path, descriptor, stats }: Pin): boolean {
 }
 
 /**
- * Whether `path` leads to an open file, whatever their device and inode numbers, which may change with a new mount. A copy has the
- * same contents and times, so the test is a change: a modification time that is set through the descriptor must show at the path.
+ * Whether `path` leads to an open file, whatever their device and inode numbers, which may change with a new
+ * mount. A copy has the same contents and times, so the test is a change: a modification time that is set
+ * through the descriptor must show at the path.
  */
 export function leadsTo(path: string, descriptor: number): boolean {
   try {
@@ -161,7 +169,10 @@ export function leadsTo(path: string, descriptor: number): boolean {
   }
 }
 
-/** FUSE and NFS cache a file's times for each mount. NFS fetches them again after an open, and FUSE after a read. */
+/**
+ * FUSE and NFS cache a file's times for each mount. NFS fetches them again after an open, and FUSE after a
+ * read.
+ */
 function refreshAttributes(path: string): void {
   const descriptor = openSync(path, "r");
   try {

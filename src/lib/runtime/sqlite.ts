@@ -36,8 +36,8 @@ export interface SqliteDatabase {
 export interface SqliteDriver {
   readonly name: SqliteDriverName;
   /**
-   * Opens `file`, creating it if necessary unless `readOnly` is set. With `ignoresWal`, a read-only connection takes no locks, and
-   * reads the database file alone. better-sqlite3 cannot do that, and throws.
+   * Opens `file`, creating it if necessary unless `readOnly` is set. With `ignoresWal`, a read-only
+   * connection takes no locks, and reads the database file alone. better-sqlite3 cannot do that, and throws.
    */
   open(file: string, options: { readonly readOnly: boolean; readonly ignoresWal?: boolean }): SqliteDatabase;
 }

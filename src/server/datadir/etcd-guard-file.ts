@@ -58,8 +58,8 @@ export async function isEtcdMember(member: string, hasOwnData = false): Promise<
 const isDirectory = async (path: string): Promise<boolean> => (await stat(path)).isDirectory();
 
 /**
- * Whether `member/snap` has the guard file and nothing else. A server creates its own directory there first, so the file is a copy,
- * or all that an operator has left.
+ * Whether `member/snap` has the guard file and nothing else. A server creates its own directory there first,
+ * so the file is a copy, or all that an operator has left.
  */
 export async function hasOnlyGuardFile(member: string): Promise<boolean> {
   const path = databaseIn(member);

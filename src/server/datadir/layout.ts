@@ -2,9 +2,10 @@
  * The names in a data directory. No other file spells them, except etcd-guard-file.ts, which has etcd's.
  * DESIGN.md describes each entry.
  *
- * A member's state is what `member/snap` and `member/wal` hold, as in etcd, because operators and scripts copy, move and empty those
- * two. The database and the small files are in `member/snap/etclite`. The WAL is where etcd has its own, in `member/wal` or
- * `--wal-dir`. If etcd's WAL occupies that directory, etclite uses the subdirectory `etclite` in it.
+ * A member's state is what `member/snap` and `member/wal` hold, as in etcd, because operators and scripts
+ * copy, move and empty those two. The database and the small files are in `member/snap/etclite`. The WAL is
+ * where etcd has its own, in `member/wal` or `--wal-dir`. If etcd's WAL occupies that directory, etclite uses
+ * the subdirectory `etclite` in it.
  */
 
 import { lstat, readdir, stat } from "node:fs/promises";
@@ -115,7 +116,10 @@ export function mountableDirsOf({ dataDir, walDir }: MemberDirs): string[] {
   return [member, walDir ?? walDirIn(member), snapDirIn(member)];
 }
 
-/** Classifies the entry `name` of `dir`. The directories that hold the database and the WAL are derived, apart from their entries. */
+/**
+ * Classifies the entry `name` of `dir`. The directories that hold the database and the WAL are derived, apart
+ * from their entries.
+ */
 export function kindOf(parents: DataPaths, dir: string, name: string): EntryKind {
   const isIn = (parent: keyof DataPaths | "any") => parent === "any" || parents[parent] === dir;
   const row = Object.values(layout).find(([known, parent]) => known === name && isIn(parent));
@@ -132,7 +136,10 @@ export function kindOf(parents: DataPaths, dir: string, name: string): EntryKind
   return isWalFile && dir === parents.log ? "WAL" : "foreign";
 }
 
-/** `walDir` is the value of `--wal-dir`, if set. @throws Error with a remedy if the directory has another layout. */
+/**
+ * `walDir` is the value of `--wal-dir`, if set.
+ * @throws Error with a remedy if the directory has another layout.
+ */
 export async function resolveDataPaths(dataDir: string, walDir: string | undefined): Promise<DataPaths> {
   const member = memberDirOf(dataDir);
   await rejectOtherLayout(member);
@@ -146,7 +153,10 @@ async function resolveWalDir(member: string, walDir: string | undefined): Promis
   return (await hasEtcdWal(dir)) ? etcliteSubdir(dir) : dir;
 }
 
-/** State that is directly in `member` would be overlooked, and the member would start empty or recover without it. */
+/**
+ * State that is directly in `member` would be overlooked, and the member would start empty or recover without
+ * it.
+ */
 async function rejectOtherLayout(member: string): Promise<void> {
   const files = await readdir(member).catch((): string[] => []);
   const misplaced = Object.values(layout)

@@ -70,9 +70,15 @@ export interface DataDir {
    * @throws the errors of `openWal` in storage/wal/open.ts.
    */
   openWal(options: Pick<WalOptions, "metadata" | "onSync">, from: RaftIndex): Promise<OpenedWal>;
-  /** Resolves if a directory has been moved, deleted or replaced since it was opened. The member must then exit. */
+  /**
+   * Resolves if a directory has been moved, deleted or replaced since it was opened. The member must then
+   * exit.
+   */
   readonly replaced: Promise<Error>;
-  /** Closes the stores if they are still open, and releases the locks. @throws DirReplacedError afterwards, if that applies. */
+  /**
+   * Closes the stores if they are still open, and releases the locks.
+   * @throws DirReplacedError afterwards, if that applies.
+   */
   close(): Promise<void>;
 }
 
@@ -179,7 +185,7 @@ async function openLocked(
           throw error;
         });
 
-        // These reveal directories that are emptied or overwritten in place.
+        // These reveal directories that are emptied, or whose files tar replaces.
         claim.pin(join(storesDir, names.storeId));
         claim.pin(join(paths.log, names.walId));
         return opened;
@@ -317,7 +323,9 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   }
 }
 
-/** With `auto`, a member writes its bootstrap record there before it has a database, also if it has lost one. */
+/**
+ * With `auto`, a member writes its bootstrap record there before it has a database, also if it has lost one.
+ */
 function needsStoresDir(step: StartStep): boolean {
   if (step.action === "refuse") return step.error instanceof LostDataError;
   return step.action === "open" || step.action === "create";

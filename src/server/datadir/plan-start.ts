@@ -138,7 +138,8 @@ export function logKindError(
 export function bindingError(found: Inventory, user?: string, acceptsMissingWal = false): Error | undefined {
   const { stores, log, storeId, walId, isBound } = found;
   if (!found.hasWal) {
-    // Deleting `member/snap/db` and the segments resets an etcd member. That must not pass for a loss of the segments alone.
+    // Deleting `member/snap/db` and the segments resets an etcd member. That must not pass for a loss of the
+    // segments alone.
     const isOnlyWalLost = isBound && found.guard !== "missing";
     const isMissing = found.databases.length > 0 && storeId !== undefined && !isOnlyWalLost;
     return isMissing && !acceptsMissingWal ? missingWalError(stores, log) : undefined;

@@ -56,7 +56,10 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
 /** The WAL's entries, last segment first. An interrupted move then leaves a shorter WAL, not one that lacks its beginning. */
 const walFromEnd = (found: Inventory): Entry[] => entriesOfKind(found, "WAL").reverse();
 
-/** Whether a new `member` directory would keep the data on the disks that the operator has chosen, and the WAL where a start looks for it. */
+/**
+ * Whether a new `member` directory would keep the data on the disks that the operator has chosen, and the WAL
+ * where a start looks for it.
+ */
 export async function isMemberReplaceable(
   { member, stores, log }: Inventory,
   dirs: MemberDirs,
@@ -90,8 +93,9 @@ export async function checkStopped(dirs: MemberDirs): Promise<void> {
 }
 
 /**
- * Makes way for a restored `member` directory, or for a restored database and WAL if that cannot be replaced. Returns where the old
- * data is. After an interruption, the member has its old data, perhaps with a shorter WAL, or none.
+ * Makes way for a restored `member` directory, or for a restored database and WAL if that cannot be replaced.
+ * Returns where the old data is. After an interruption, the member has its old data, perhaps with a shorter
+ * WAL, or none.
  * @throws as `checkStopped` does.
  */
 export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {

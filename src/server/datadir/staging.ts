@@ -3,8 +3,9 @@
  * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
  * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
  *
- * If `member` or one of its parts is a link or a mount point, it cannot be replaced. The output is then staged *in place*: the database
- * in `member/snap/member.<operation>`, which becomes `member/snap/etclite`, and the WAL in its final directory.
+ * If `member` or one of its parts is a link or a mount point, it cannot be replaced. The output is then
+ * staged *in place*: the database in `member/snap/member.<operation>`, which becomes `member/snap/etclite`,
+ * and the WAL in its final directory.
  */
 
 import { rmdir } from "node:fs/promises";

@@ -29,7 +29,10 @@ export interface WalBinding {
   readonly isBound: boolean;
 }
 
-/** Claims a member's directories for this process. The caller holds the lock of `member`, and pins its parts once they exist. */
+/**
+ * Claims a member's directories for this process. The caller holds the lock of `member`, and pins its parts
+ * once they exist.
+ */
 export function claimDirs({ dataDir, walDir }: MemberDirs): DirClaim {
   const claim = new DirClaim(walDir === undefined ? [dataDir] : [dataDir, walDir]);
   claim.pin(memberDirOf(dataDir));
@@ -61,8 +64,9 @@ export async function readBinding({ stores, log }: DataPaths): Promise<WalBindin
 /**
  * Writes the ID to both directories, and `user` (ASCII) to the WAL directory, unless already present. The
  * result is durable when this resolves.
- * @param user Set by a server, which has opened the WAL. It keeps the WAL's ID, so that a `member/snap` which was moved away or
- *   not mounted still matches when it is back. Without it, the WAL is about to be written, and an ID there is that of an older one.
+ * @param user Set by a server, which has opened the WAL. It keeps the WAL's ID, so that a `member/snap` which
+ *   was moved away or not mounted still matches when it is back. Without it, the WAL is about to be written,
+ *   and an ID there is that of an older one.
  */
 export async function bindWal(paths: DataPaths, user = ""): Promise<void> {
   const { storeId, walId, walUser } = await readBinding(paths);

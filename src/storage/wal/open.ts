@@ -125,7 +125,8 @@ async function openLog(
   const older = await statSegments(disk, dir, list.segments.slice(0, -1));
   const writer = new SegmentWriter({ ...settings, metadata }, older, latest);
 
-  // If the store is older than these segments, it may have been copied back, together with the segments before the gap.
+  // If the store is older than these segments, it may have been copied back, together with the segments
+  // before the gap.
   if (read.replay.base <= from) await removeLeftovers(settings, list);
 
   const wal = new GroupCommit(writer, clock, state, terms);

@@ -1,4 +1,7 @@
-/** What etcd's runbooks do to a member's files with `cp`, `tar`, `mv` and `rm`, sometimes before the server has stopped. */
+/**
+ * What etcd's runbooks do to a member's files with `cp`, `tar`, `mv` and `rm`, sometimes before the server
+ * has stopped.
+ */
 import { copyFileSync, mkdirSync, mkdtempSync, renameSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
@@ -44,7 +47,10 @@ export const runbookNames = Object.keys(actions).flatMap((action) =>
 
 export const isRunbook = (name: string): name is Runbook => runbookNames.includes(name as Runbook);
 
-/** Makes a cold backup of the first member, writes more keys, and changes its files. All members are stopped before and after. */
+/**
+ * Makes a cold backup of the first member, writes more keys, and changes its files. All members are stopped
+ * before and after.
+ */
 export async function followRunbook(site: ObservedCluster, name: Runbook): Promise<void> {
   const [action, target, state] = name.split("-") as Choices;
   const { dataDir } = site.first;

@@ -131,14 +131,17 @@ async function checkStart(site: ObservedCluster, random: Random, names: readonly
   const [line = stderr, action = ""] = /^start: ([^:]+):.*/m.exec(stdout) ?? [];
   const did = typeof outcome === "string" ? outcome : "served";
 
-  // Without its position in the backup, a member tries to heal, but must not choose a history.
-  const lacksPosition = names.some((name) => /^snap(\/etclite)?$/.test(name));
-  const hasTriedToHeal = action === "heal" && lacksPosition && log.includes("failed to repair or restore");
   assert(
-    hasTriedToHeal || agrees(action, typeof outcome !== "string", log, shape),
+    hasTriedToHeal(action, log, names) || agrees(action, typeof outcome !== "string", log, shape),
     `utl check printed "${line}", but the server: ${did}`,
   );
   return [action, ...operator.followed].join(", ");
+}
+
+/** Without its position in the backup, a member tries to heal, but must not choose a history. */
+function hasTriedToHeal(action: string, log: string, names: readonly string[]): boolean {
+  const lacksPosition = names.some((name) => /^snap(\/etclite)?$/.test(name));
+  return action === "heal" && lacksPosition && log.includes("failed to repair or restore");
 }
 
 /** Whether the server did what `utl check` has announced. That does not contact the peers, which may replace the member. */

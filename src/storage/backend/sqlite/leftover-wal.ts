@@ -1,6 +1,6 @@
 /**
- * Recognizes a -wal file that has outlived its database file. A closed database has no -wal file, so a copy of one that is unpacked
- * over a crashed server leaves that server's in place, and SQLite would apply it.
+ * Recognizes a -wal file that has outlived its database file. A closed database has no -wal file, so a copy
+ * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
  */
 import { statSync } from "node:fs";
 import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
@@ -9,7 +9,10 @@ import { openReader, requireDiskSpace } from "./connection.ts";
 import { isCorrupt } from "./failures.ts";
 import { closedStateOf, continuesClosedFile } from "./seal.ts";
 
-/** Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is unknown, it is false. */
+/**
+ * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
+ * unknown, it is false.
+ */
 export async function hasLeftoverWal(file: string): Promise<boolean> {
   if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return false;
 

@@ -141,7 +141,8 @@ export function continuesClosedFile(db: SqliteDatabase, file: string, closedStat
   if (seal === undefined) return false;
   if ((seal.isClosed ? seal.state : seal.closedState) === closedState) return true;
 
-  // Nobody has replaced the file, so its disk has lost a checkpoint. The -wal file may have the only copy of later writes.
+  // The file was not replaced, so its disk has lost a checkpoint. The -wal file may have the only copy of
+  // later writes.
   const { fileId, mtimeNs } = identify(file);
   return seal.fileId === fileId && seal.mtimeNs === mtimeNs;
 }

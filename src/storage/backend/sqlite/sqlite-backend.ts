@@ -476,8 +476,9 @@ export class SqliteBackend implements Backend {
       await this.#client.close();
       return;
     }
-    // The last connection to close would attempt a checkpoint, which would fill a full disk, and remove the -wal file, which may be
-    // that of another directory by now. Close the read-only connection last, because it does neither.
+    // The last connection to close would attempt a checkpoint, which would fill a full disk, and remove the
+    // -wal file, which may be that of another directory by now. Close the read-only connection last, because
+    // it does neither.
     await this.#client.close().finally(() => this.#db.close());
   }
 

@@ -58,7 +58,10 @@ export function referenceOf(row: Row): ValueReference | undefined {
   return { valueBytes: Number(numbers[0]), crc32: Number(numbers[1]), crc32c: Number(numbers[2]), extents };
 }
 
-/** The file is opened on first use, when its directory may have been replaced. @throws DirReplacedError, or a `node:fs` error. */
+/**
+ * The file is opened on first use, when its directory may have been replaced.
+ * @throws DirReplacedError, or a `node:fs` error.
+ */
 export function openValueFile(path: string, flags: string | number): number {
   claimOf(path)?.checkBlocking();
   return openSync(path, flags, 0o600);
