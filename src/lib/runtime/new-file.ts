@@ -5,10 +5,14 @@
  * CPU time: writing and syncing 16 MiB on ext4 takes 6 ms instead of 26 ms. Linux requires block alignment
  * for it, in the file and in memory, so the rest goes through a second descriptor. Only local file systems get
  * direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
+ *
+ * Direct writes are paced (../disk-pacer.ts), because the Raft WAL may be on the same disk.
  */
 
 import { close, constants, open, write } from "node:fs";
 import { type FileHandle, open as openHandle } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { DiskPacer } from "../disk-pacer.ts";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
 import { writeAll } from "./disk.ts";
 import { flushDriveCache } from "./drive-cache.ts";
@@ -40,6 +44,7 @@ export class NewFile {
   /** For changing the owner and the mode. */
   readonly handle: FileHandle;
   readonly #direct: Direct | undefined;
+  readonly #pacer = new DiskPacer();
   #bufferedBytes = 0;
   /** File offset of the next write. */
   #position = 0;
@@ -92,8 +97,29 @@ export class NewFile {
     if (!isAligned || this.#bufferedBytes > 0) return 0;
 
     const alignedBytes = bytes.length - (bytes.length % blockBytes);
-    const written = await writeBlocks(fd, bytes, alignedBytes, this.#position);
+    const written = await this.#writePaced(fd, bytes.subarray(0, alignedBytes));
     this.#position += written;
+    return written;
+  }
+
+  /**
+   * Writes complete blocks at the current position. Resolves to the number of bytes written, which may be
+   * fewer.
+   */
+  async #writePaced(fd: number, blocks: Uint8Array): Promise<number> {
+    let written = 0;
+    while (written < blocks.length) {
+      const chunk = blocks.subarray(written, written + this.#pacer.chunkBytes);
+      const startMs = performance.now();
+      const count = await writeBlocks(fd, chunk, this.#position + written);
+      written += count;
+      if (count < chunk.length) break;
+
+      const tookMs = performance.now() - startMs;
+      this.#pacer.measured(count, tookMs);
+      const pauseMs = this.#pacer.pauseAfter(count, tookMs);
+      if (pauseMs > 0) await sleep(pauseMs);
+    }
     return written;
   }
 
@@ -106,7 +132,7 @@ export class NewFile {
 
   async #flushBuffer({ fd, memory }: Direct): Promise<void> {
     const alignedBytes = this.#bufferedBytes - (this.#bufferedBytes % blockBytes);
-    const written = alignedBytes === 0 ? 0 : await writeBlocks(fd, memory, alignedBytes, this.#position);
+    const written = await this.#writePaced(fd, memory.subarray(0, alignedBytes));
     if (written < this.#bufferedBytes) {
       await this.#write(memory.subarray(written, this.#bufferedBytes), this.#position + written);
     }
@@ -140,9 +166,9 @@ async function openDirect(path: string): Promise<Direct | undefined> {
 }
 
 /** Resolves to the number of bytes written, rounded down to complete blocks. */
-function writeBlocks(fd: number, memory: Uint8Array, bytes: number, position: number): Promise<number> {
+function writeBlocks(fd: number, memory: Uint8Array, position: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    write(fd, memory, 0, bytes, position, (error, count) => {
+    write(fd, memory, 0, memory.length, position, (error, count) => {
       if (!error) resolve(count - (count % blockBytes));
       // The kernel rejects the alignment, so the caller writes these bytes without direct I/O.
       else if (error.code === "EINVAL") resolve(0);

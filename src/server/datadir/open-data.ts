@@ -207,13 +207,14 @@ async function openLocked(
 
 function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
   const systemBytes = systemMemory().bytes;
-  const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemBytes);
+  const { readerCacheBytes, writerCacheBytes, overlayBytes } = memoryBudget(config, systemBytes);
   return openBackendPair(dir, (storeDir, isBulkLoad) =>
     openBackend({
       kind: "sqlite",
       dir: storeDir,
       cacheBytes: readerCacheBytes,
       writerCacheBytes,
+      backlogBytes: overlayBytes / 8,
       clock: systemClock,
       warmBytesMax: systemBytes / 2,
       // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.

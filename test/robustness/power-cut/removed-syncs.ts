@@ -66,6 +66,11 @@ export const syncSites: readonly SyncSite[] = [
     instead: "false",
     neededIn: "ext4/store",
   },
+  {
+    name: "copied-pages",
+    file: "storage/backend/sqlite/page-file.ts",
+    code: "«syncDataBlocking(this.#descriptor)»",
+  },
   { name: "database-wal", file: connection, code: "«syncDataBlocking(descriptor)»", neededIn: "ext4/store" },
   {
     name: "database-name",

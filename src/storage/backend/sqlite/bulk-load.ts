@@ -4,42 +4,70 @@
  * and would queue behind it.
  */
 
-import { closeSync, openSync } from "node:fs";
+import { closeSync, fstatSync, openSync } from "node:fs";
 import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
+import type { WriteBack } from "../../../lib/runtime/write-back.ts";
 
-/** The pause after an fsync, as a multiple of that fsync's duration. */
+export interface BulkLoadOptions {
+  /** If false, nothing is synced. */
+  readonly sync: boolean;
+  readonly writeBack?: WriteBack | undefined;
+}
+
+/**
+ * The pause after an fsync, as a multiple of that fsync's duration. It is the only one where write-back is
+ * unavailable.
+ */
 const pauseFactor = 2;
 const pauseMsMax = 100;
 
 export class BulkLoadSyncer {
   readonly #descriptor: number | undefined;
   readonly #syncValues: () => void;
+  readonly #writeBack: WriteBack | undefined;
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
+  /** The size of the file at the last write-back. */
+  #writtenBytes = 0;
 
   /**
-   * If `sync` is false, nothing is synced. The descriptor stays open until SQLite has closed the file,
-   * because closing it would release SQLite's locks.
+   * The descriptor stays open until SQLite has closed the file, because closing it would release SQLite's
+   * locks.
    */
-  constructor(file: string, sync: boolean, syncValues: () => void) {
+  constructor(file: string, { sync, writeBack }: BulkLoadOptions, syncValues: () => void) {
+    this.#writeBack = writeBack;
     this.#syncValues = syncValues;
     this.#descriptor = sync ? openSync(file, "r+") : undefined;
   }
 
   /** Syncs and then sleeps, blocking the thread. Do not call on the main thread. */
   syncAndPause(): void {
+    this.#writePages();
     const startMs = performance.now();
-    this.sync();
+    this.#syncFiles();
     if (this.#descriptor === undefined) return;
     const pauseMs = Math.min((performance.now() - startMs) * pauseFactor, pauseMsMax);
     Atomics.wait(this.#sleeper, 0, 0, pauseMs);
   }
 
   sync(): void {
-    this.#syncValues();
-    if (this.#descriptor !== undefined) syncDataBlocking(this.#descriptor);
+    this.#writePages();
+    this.#syncFiles();
   }
 
   close(): void {
     if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+  }
+
+  #writePages(): void {
+    if (this.#descriptor === undefined) return;
+
+    const { size } = fstatSync(this.#descriptor);
+    this.#writeBack?.write(this.#descriptor, { start: 0, end: size, dirtyBytes: size - this.#writtenBytes });
+    this.#writtenBytes = size;
+  }
+
+  #syncFiles(): void {
+    this.#syncValues();
+    if (this.#descriptor !== undefined) syncDataBlocking(this.#descriptor);
   }
 }

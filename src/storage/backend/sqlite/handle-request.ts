@@ -10,6 +10,7 @@ export function statusOf(writer: SqliteWriter): WriterStatus {
     durable: writer.durable,
     sizes: writer.sizes(),
     rebuiltRows: writer.rebuiltRows,
+    writeBackMs: writer.writeBackMs,
   };
 }
 
@@ -50,7 +51,7 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       ({ scanned, done } = writer.collectKeys(request.budgetMs));
       break;
     case "prefetch": {
-      const prefetched = writer.prefetch(request.seq, request.content);
+      const prefetched = writer.prefetch(request.seq, request.content, request.budgetMs);
       return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
     case "defragment":
@@ -59,8 +60,8 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
     case "rebuild":
       writer.rebuild(request.row);
       break;
-    case "checkpoint":
-      writer.checkpoint();
+    case "prepare to close":
+      writer.prepareToClose();
       break;
     case "sync":
       writer.sync();

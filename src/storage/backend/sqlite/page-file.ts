@@ -9,6 +9,7 @@
 import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
 import { alignedMemory } from "../../../lib/runtime/aligned-memory.ts";
 import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
+import type { WriteBack } from "../../../lib/runtime/write-back.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { toValueFileError } from "./value-file.ts";
 
@@ -36,6 +37,7 @@ interface Page {
 export class PageFile {
   readonly #file: string;
   readonly #descriptor: number;
+  readonly #writeBack: WriteBack | undefined;
   /** The page that was read last. */
   readonly #bytes: Buffer;
   readonly #zeros: Buffer;
@@ -43,8 +45,9 @@ export class PageFile {
   #direct: number | undefined;
   #memory: Uint8Array | undefined;
 
-  constructor(file: string, pageSize: number) {
+  constructor(file: string, pageSize: number, writeBack?: WriteBack) {
     this.#file = file;
+    this.#writeBack = writeBack;
     this.#descriptor = openSync(file, "r+");
     this.#bytes = Buffer.alloc(pageSize);
     this.#zeros = Buffer.alloc(pageSize);
@@ -53,6 +56,15 @@ export class PageFile {
   /** The size of the file, which follows the database's page count only at a checkpoint. */
   get fileBytes(): number {
     return fstatSync(this.#descriptor).size;
+  }
+
+  /**
+   * Makes the file durable. Its dirty pages between the offsets `start` and `end` are written in paced
+   * chunks.
+   */
+  sync(start = 0, end = this.fileBytes): void {
+    this.#writeBack?.write(this.#descriptor, { start, end });
+    syncDataBlocking(this.#descriptor);
   }
 
   /** Estimates the bytes that repacking would free, from a sample of pages. Unreadable pages count as dense. */
@@ -105,7 +117,7 @@ export class PageFile {
         for (const [start, end] of gaps) bytes.fill(0, start, end);
         writeSync(this.#descriptor, bytes, 0, bytes.length, offset);
       }
-      if (sync) syncDataBlocking(this.#descriptor);
+      if (sync) this.sync((first - 1) * bytes.length, last * bytes.length);
     } catch (error) {
       throw error instanceof BackendCorruptError ? error : toValueFileError(error, this.#file);
     }

@@ -23,11 +23,17 @@ export type Request =
   /** Passing `memory` starts a new scan. */
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
   /** Prefetches the rows of `log` after `seq`. */
-  | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
+  | {
+      readonly kind: "prefetch";
+      readonly seq: number;
+      readonly content: HistoryContent;
+      readonly budgetMs: number;
+    }
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
   /** Rebuilds the row that a CorruptRowError names, if that is possible. */
   | { readonly kind: "rebuild"; readonly row: RowId }
-  | { readonly kind: "checkpoint" }
+  /** Checkpoints without pauses. */
+  | { readonly kind: "prepare to close" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
 
@@ -50,6 +56,8 @@ export interface WriterStatus {
   readonly sizes: BackendSizes;
   /** The number of corrupt rows that were rebuilt since the store was opened. */
   readonly rebuiltRows: number;
+  /** How long the last memtable waited for its write-back. */
+  readonly writeBackMs: number;
 }
 
 /** Sent between replies when a reader starts or stops blocking checkpoints. */

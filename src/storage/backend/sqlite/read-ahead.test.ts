@@ -81,14 +81,14 @@ describe("history prefetch", () => {
     for (const content of ["values", "digests"] as const) {
       let windows = 0;
       let seq = 0;
-      for (let prefetched = reader.prefetch(seq, content); prefetched !== undefined; windows++) {
+      for (let prefetched = reader.prefetch(seq, content, 10); prefetched !== undefined; windows++) {
         const { last, lastBatch } = prefetched;
         assert.ok(last.seq > (lastBatch?.seq ?? seq));
         for (const position of [last, lastBatch ?? last]) {
           assert.equal(positions.get(position.seq), `${position.modRevision}.${position.sub}`);
         }
         seq = last.seq;
-        prefetched = reader.prefetch(seq, content);
+        prefetched = reader.prefetch(seq, content, 10);
       }
       // 90 MB of values are read 8 MiB at a time.
       if (content === "values") assert.ok(windows >= 8, `${windows} windows`);

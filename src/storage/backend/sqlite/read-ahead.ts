@@ -16,7 +16,6 @@ import { blockBytes, hasLargeValue, referenceOf, ValueReader } from "./value-fil
 const batchRowsMax = 512;
 /** Maximum bytes per prefetch, unless a single value is larger. */
 const windowBytesMax = 8 * 1024 * 1024;
-const windowMs = 10;
 /** Blocks of the value file per read. */
 const readBlocks = 512;
 
@@ -49,8 +48,8 @@ export class LogPrefetchReader {
     this.#values.close();
   }
 
-  /** Prefetches rows after `seq`. Returns undefined on reaching the end of `log`. */
-  prefetch(seq: number, content: HistoryContent): PrefetchResult | undefined {
+  /** Prefetches rows after `seq` for about `budgetMs`. Returns undefined on reaching the end of `log`. */
+  prefetch(seq: number, content: HistoryContent, budgetMs: number): PrefetchResult | undefined {
     const startMs = performance.now();
     let last: LogPosition | undefined;
     let lastBatch: LogPosition | undefined;
@@ -67,7 +66,7 @@ export class LogPrefetchReader {
       const end = rows.at(-1)!;
       lastBatch = last;
       last = { seq: end.seq, modRevision: end.modRevision, sub: end.sub };
-    } while (performance.now() - startMs < windowMs);
+    } while (performance.now() - startMs < budgetMs);
     return { last, lastBatch };
   }
 

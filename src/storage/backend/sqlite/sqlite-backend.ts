@@ -72,6 +72,11 @@ export interface SqliteBackendOptions {
   readonly walBytesMax?: number;
   /** Free space in one file is released before the other grows and both together exceed this size. Default: no limit. */
   readonly quotaBytes?: number | undefined;
+  /**
+   * A larger memtable shows that the store is falling behind, which raises the priority of write-back.
+   * Default: no limit.
+   */
+  readonly backlogBytes?: number | undefined;
   /** False disables fsync (`--unsafe-no-fsync`). Default true. */
   readonly sync?: boolean;
   /** Maximum file size. A write that exceeds it fails as if the disk were full. Default: no limit. */
@@ -131,6 +136,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
         cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
         walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
         quotaBytes: options.quotaBytes,
+        backlogBytes: options.backlogBytes,
         sync: options.sync ?? true,
         pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
         isBulkLoad: options.isBulkLoad ?? false,
@@ -337,7 +343,11 @@ export class SqliteBackend implements Backend {
   }
 
   prefetchHistory(content: HistoryContent): HistoryPrefetcher {
-    const read = async (seq: number) => (await this.#request({ kind: "prefetch", seq, content })).prefetched;
+    const read = async (seq: number) => {
+      // A window may have to last for as long as the next memtable takes.
+      const budgetMs = Math.max(sliceMs, this.#client.status.writeBackMs);
+      return (await this.#request({ kind: "prefetch", seq, content, budgetMs })).prefetched;
+    };
     let prefetcher: LogPrefetcher | undefined;
     return {
       before: (position) => {
@@ -372,6 +382,21 @@ export class SqliteBackend implements Backend {
     const { inUseBytes } = this.sizes();
     // Imported keys are not in `cur` until the import completes.
     if (!memtable.importContinues && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
+
+    const { writeBackMs } = this.#client.status;
+    if (writeBackMs > sliceMs) await this.#yieldToBackground(writeBackMs);
+  }
+
+  /**
+   * Delays the next memtable until no background work is left, for at most `ms`. On a slow disk, memtables
+   * follow each other without a gap. With only one slice after each, a compaction would remove fewer versions
+   * than they add.
+   */
+  async #yieldToBackground(ms: number): Promise<void> {
+    const { promise: timedOut, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, ms);
+    await Promise.race([timedOut, Promise.allSettled([this.#background, this.#defragmentation])]);
+    clearTimeout(timer);
   }
 
   #collectKeys(bytesInUse: number): void {
@@ -470,7 +495,7 @@ export class SqliteBackend implements Backend {
   }
 
   async #closeConnections(): Promise<void> {
-    const reply = await this.#request({ kind: "checkpoint" }).catch(() => undefined);
+    const reply = await this.#request({ kind: "prepare to close" }).catch(() => undefined);
     if (reply !== undefined && (statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       this.#db.close();
       await this.#client.close();

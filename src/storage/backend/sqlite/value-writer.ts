@@ -14,6 +14,7 @@ import { crc32 } from "../../../lib/runtime/crc32.ts";
 import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
 import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
+import type { DirtyRange, WriteBack } from "../../../lib/runtime/write-back.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { suspendAccessTime } from "./access-time.ts";
 import { FreeBlocks } from "./free-blocks.ts";
@@ -43,6 +44,7 @@ const movedBlocksMax = 8192;
 export interface ValueWriterOptions {
   /** False disables fsync. */
   readonly sync: boolean;
+  readonly writeBack?: WriteBack | undefined;
   /** Must make all committed transactions durable, and wait for the reads that started before them. */
   readonly beforeReuse: () => void;
 }
@@ -58,7 +60,8 @@ export class ValueWriter {
   readonly #update: SqliteStatement;
   #descriptor: number | undefined;
   #fileBytes: number;
-  #isSynced = true;
+  /** Covers what was written since the last sync. */
+  #unsynced: Required<DirtyRange> | undefined;
   /** Set from a full disk until the file grows again. Meanwhile, every free block is reused first. */
   #isDiskFull = false;
   /** The blocks from `reserve` that have no value yet, in reverse order of use. */
@@ -177,8 +180,12 @@ export class ValueWriter {
   }
 
   sync(): void {
-    if (!this.#isSynced && this.#options.sync) syncDataBlocking(this.#open());
-    this.#isSynced = true;
+    const { sync, writeBack } = this.#options;
+    if (this.#unsynced !== undefined && sync) {
+      writeBack?.write(this.#open(), this.#unsynced);
+      syncDataBlocking(this.#open());
+    }
+    this.#unsynced = undefined;
   }
 
   commit(): void {
@@ -277,8 +284,8 @@ export class ValueWriter {
           this.#batchOffset + at,
         );
         if (count === 0) throw new Error("write: no progress");
+        this.#markUnsynced(this.#batchOffset + at, count);
         at += count;
-        this.#isSynced = false;
         if (this.#batchOffset + at <= this.#fileBytes) continue;
         this.#fileBytes = this.#batchOffset + at;
         this.#isDiskFull = false;
@@ -287,6 +294,15 @@ export class ValueWriter {
       throw toValueFileError(error, this.#path);
     }
     this.#batchLength = 0;
+  }
+
+  #markUnsynced(offset: number, bytes: number): void {
+    const { start, end, dirtyBytes } = this.#unsynced ?? { start: offset, end: offset, dirtyBytes: 0 };
+    this.#unsynced = {
+      start: Math.min(start, offset),
+      end: Math.max(end, offset + bytes),
+      dirtyBytes: dirtyBytes + bytes,
+    };
   }
 
   #open(): number {

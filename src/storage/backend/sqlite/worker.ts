@@ -3,6 +3,7 @@ import { DirClaim } from "../../../lib/runtime/dir-claim.ts";
 import { collectNow } from "../../../lib/runtime/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
+import { loadWriteBack } from "../../../lib/runtime/write-back.ts";
 import { verifyBeforeOpen } from "./check.ts";
 import { confirmStoreRead, recoverWal } from "./confirm.ts";
 import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
@@ -58,11 +59,12 @@ async function open(message: WorkerStart): Promise<void> {
   let isIntact: boolean;
   try {
     const driver = await sqliteDriver(start.driver);
+    const writeBack = start.options.sync ? await loadWriteBack() : undefined;
     isIntact = await verifyBeforeOpen(start);
     writer = await confirmStoreRead(start.file, async () => {
       const recovered = await recoverWal(driver, start.file);
       try {
-        return new SqliteWriter(driver, start.file, start.options);
+        return new SqliteWriter(driver, start.file, { ...start.options, writeBack });
       } finally {
         recovered?.close();
       }
@@ -92,6 +94,7 @@ function handle(request: Request): void {
   // The main thread terminates the worker after this reply.
   if (request.kind === "close") return;
   // Maintenance runs after the reply, so that it does not delay the caller.
+  runMaintenance(() => writer?.writeBack());
   runMaintenance(() => writer?.checkpointIfDue());
   const writtenBytes = writer.bytesWritten - bytesBefore;
   syncAfter(writtenBytes);
@@ -114,7 +117,7 @@ function close(open: SqliteWriter): Reply {
   }
 }
 
-/** Syncs in small increments, because one large fsync would delay the fsyncs of the Raft WAL. */
+/** Syncs in small increments. Where write-back is unavailable, one large fsync would delay the Raft WAL. */
 function syncAfter(writtenBytes: number): void {
   unsyncedBytes += writtenBytes;
   if (unsyncedBytes < syncBytes) return;

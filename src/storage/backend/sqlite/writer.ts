@@ -2,6 +2,7 @@
 
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { Priority, WriteBack } from "../../../lib/runtime/write-back.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
 import { expandedBytesOf } from "../range-tombstone.ts";
@@ -31,16 +32,21 @@ import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 import { blockBytes, ReadEpoch } from "./value-file.ts";
 import { ValueWriter } from "./value-writer.ts";
 import type { RowId } from "./verify-row.ts";
+import { WalWriteBack } from "./wal-write-back.ts";
 
 export interface WriterOptions extends ConnectionOptions {
   /** WAL size that triggers a checkpoint. */
   readonly walBytesMax: number;
   /** @see SqliteBackendOptions.quotaBytes */
   readonly quotaBytes?: number | undefined;
+  /** @see SqliteBackendOptions.backlogBytes */
+  readonly backlogBytes?: number | undefined;
   /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
   /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
   readonly readEpoch?: SharedArrayBuffer;
+  /** Paces what the syncs write. Default: each sync queues all of its data at once. */
+  readonly writeBack?: WriteBack | undefined;
 }
 
 /**
@@ -59,6 +65,8 @@ const moveValuesMs = 10;
 /** On a disk with little free space, the WAL is checkpointed at this fraction of it, but not below `smallWalBytes`. */
 const walFraction = 1 / 8;
 const smallWalBytes = 256 * 1024;
+/** A compaction is behind once this many times `backlogBytes` have been written since it started. */
+const compactionBacklogs = 2;
 
 type CheckpointMode = "RESTART" | "TRUNCATE";
 
@@ -82,6 +90,7 @@ export class SqliteWriter {
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
   readonly #pages: PageFile;
+  readonly #walWriteBack: WalWriteBack | undefined;
   readonly #headroom: Headroom;
   /** The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated then. */
   #slackBytes = 0;
@@ -92,6 +101,9 @@ export class SqliteWriter {
   #state: State;
   #durable: State;
   #bytesWritten = 0;
+  #writeBackMs = 0;
+  /** The size of the memtables since the running compaction started; undefined without one. */
+  #bytesDuringCompaction: number | undefined;
   /** The size of the WAL when the writer was last idle, or 0 after a checkpoint. */
   #idleWalBytes = 0;
   #isCheckpointBlocked = false;
@@ -111,6 +123,7 @@ export class SqliteWriter {
   constructor(driver: SqliteDriver, file: string, options: WriterOptions) {
     this.file = file;
     this.#options = options;
+    const { sync, writeBack } = options;
     let db: SqliteDatabase | undefined;
     try {
       db = openWriter(driver, file, options);
@@ -129,7 +142,7 @@ export class SqliteWriter {
         if (this.#bulkLoad === undefined) this.sync();
         reads.waitForRead();
       };
-      const values = new ValueWriter(db, file, meta, { sync: options.sync, beforeReuse });
+      const values = new ValueWriter(db, file, meta, { sync, writeBack, beforeReuse });
       this.#values = values;
       this.#headroom = new Headroom(db, file);
       const parts = { meta, values, headroom: this.#headroom };
@@ -141,8 +154,9 @@ export class SqliteWriter {
       this.#commit = db.prepare("COMMIT");
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
-      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
-      this.#pages = new PageFile(file, this.#pageSize);
+      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options, () => values.sync());
+      this.#pages = new PageFile(file, this.#pageSize, writeBack);
+      this.#walWriteBack = writeBack && new WalWriteBack(driver, file, this.#pageSize, writeBack);
       this.#estimateSlack();
     } catch (error) {
       db?.close();
@@ -169,8 +183,18 @@ export class SqliteWriter {
     return this.#bytesWritten;
   }
 
+  /** How long the last memtable waited for its write-back. */
+  get writeBackMs(): number {
+    return this.#writeBackMs;
+  }
+
   write(buffer: ArrayBufferLike): void {
     const memtable = new MemtableReader(buffer);
+    const { writeBack } = this.#options;
+    const waitedMsBefore = writeBack?.waitedMs ?? 0;
+    if (this.#bytesDuringCompaction !== undefined) this.#bytesDuringCompaction += memtable.size;
+    if (writeBack !== undefined) writeBack.priority = this.#priorityAt(memtable);
+
     const { appliedIndex } = memtable;
     const expandedBytes = expandedBytesOf(memtable.rangeTombstones);
     if (this.#failedWrite !== undefined && this.#failedWrite.appliedIndex !== appliedIndex)
@@ -191,6 +215,20 @@ export class SqliteWriter {
     this.#bytesWritten += expandedBytes;
     this.#bytesWritten += memtable.size - (this.#bulkLoad === undefined ? memtable.largeValueBytes : 0);
     this.#fitQuota(0, 0);
+    this.writeBack();
+    this.#writeBackMs = (writeBack?.waitedMs ?? 0) - waitedMsBefore;
+  }
+
+  /**
+   * A low priority lets the Raft WAL outrun the store. That must neither fill the overlay nor grow the
+   * history without limit.
+   */
+  #priorityAt(memtable: MemtableReader): Priority {
+    const { backlogBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const isCompactionBehind = (this.#bytesDuringCompaction ?? 0) > compactionBacklogs * backlogBytes;
+    if (isCompactionBehind) return "high";
+
+    return memtable.size > backlogBytes && !memtable.isImport ? "equal" : "low";
   }
 
   /**
@@ -198,6 +236,10 @@ export class SqliteWriter {
    */
   compact(request: CompactRequest): { removed: number; done: boolean } {
     let result = { removed: 0, done: true };
+    // A failed slice ends the compaction.
+    const bytesDuringCompaction = this.#bytesDuringCompaction ?? 0;
+    this.#bytesDuringCompaction = undefined;
+
     // Each scattered row adds up to a page to the WAL, which must leave space for its checkpoint.
     const rowsThatFit = Math.ceil(this.#availableBytes() / (8 * this.#pageSize));
     const rowsMax = Math.min(request.rowsMax, Math.max(1, rowsThatFit));
@@ -213,6 +255,8 @@ export class SqliteWriter {
       this.#estimateSlack();
       // The rows that prevented a rebuild may be gone.
       this.#lostRows.clear();
+    } else {
+      this.#bytesDuringCompaction = bytesDuringCompaction;
     }
     return result;
   }
@@ -269,8 +313,8 @@ export class SqliteWriter {
   }
 
   /** Prefetches a window of `log` after `seq`. Returns undefined on reaching the end. */
-  prefetch(seq: number, content: HistoryContent): PrefetchResult | undefined {
-    return this.#prefetcher.prefetch(seq, content);
+  prefetch(seq: number, content: HistoryContent, budgetMs: number): PrefetchResult | undefined {
+    return this.#prefetcher.prefetch(seq, content, budgetMs);
   }
 
   /**
@@ -410,9 +454,9 @@ export class SqliteWriter {
   #sealAndCheckpoint(occasion: SealOccasion, mode: CheckpointMode = "TRUNCATE"): void {
     if (this.#fatalError || !hasSpaceForCheckpoint(this.#db, this.file)) return;
     try {
-      // Otherwise a restart after a crash during the checkpoint would mistake the modified file for a copy.
-      this.#writeSeal(occasion);
+      this.#prepareCheckpoint(occasion);
       if (this.#runCheckpoint(mode)) {
+        this.#walWriteBack?.reset();
         this.#durable = this.#state;
         this.#idleWalBytes = 0;
         this.#seal.onCheckpoint();
@@ -429,6 +473,28 @@ export class SqliteWriter {
     }
   }
 
+  /**
+   * Writes the seal, and does the bulk of a large checkpoint's work at a pace that does not delay the Raft
+   * WAL.
+   */
+  #prepareCheckpoint(occasion: SealOccasion): void {
+    // Without this seal, a restart after a crash during the checkpoint would mistake the modified file for a
+    // copy.
+    const commit = () => this.#writeSeal(occasion);
+    const wal = this.#walWriteBack;
+    if (this.#bulkLoad !== undefined || !wal?.isLarge) {
+      commit();
+      return;
+    }
+
+    wal.writeFrames();
+    wal.copyPages({
+      commit,
+      copy: () => pragmaValue(this.#db, "wal_checkpoint(PASSIVE)"),
+      syncDatabase: () => this.#pages.sync(),
+    });
+  }
+
   /** Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly. */
   #runCheckpoint(mode: CheckpointMode): boolean {
     const timeoutMs = pragmaValue(this.#db, "busy_timeout");
@@ -439,6 +505,22 @@ export class SqliteWriter {
       pragmaValue(this.#db, `busy_timeout = ${timeoutMs}`);
     }
     return !this.#isCheckpointBlocked;
+  }
+
+  /**
+   * Sends the latest transactions to the disk. Otherwise a later sync, or the kernel, would queue many of
+   * them at once.
+   */
+  writeBack(): void {
+    if (this.#fatalError || this.#bulkLoad !== undefined) return;
+    this.#guard(() => this.#walWriteBack?.writeFrames());
+  }
+
+  /** Stops pausing for the Raft WAL, so that a shutdown takes no longer than the disk needs. */
+  prepareToClose(): void {
+    const { writeBack } = this.#options;
+    if (writeBack !== undefined) writeBack.priority = "equal";
+    this.checkpoint();
   }
 
   /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
@@ -453,6 +535,7 @@ export class SqliteWriter {
     this.#endBulkLoad();
     if (this.#durable === this.#state) return;
     if (this.#options.sync) {
+      this.writeBack();
       this.#guard(() => syncWal(this.file));
     }
     this.#durable = this.#state;
@@ -508,6 +591,7 @@ export class SqliteWriter {
       this.#prefetcher.close();
       this.#db.close();
       this.#pages.close();
+      this.#walWriteBack?.close();
     }
   }
 
