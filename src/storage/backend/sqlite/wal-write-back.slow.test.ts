@@ -1,11 +1,23 @@
 /** The writer's paced write-back, on a model of the disk below the page cache. */
 import assert from "node:assert/strict";
-import { fstatSync, mkdtempSync, readdirSync, readSync, rmSync, statSync, writeSync } from "node:fs";
+import {
+  copyFileSync,
+  fstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Revision } from "../../../lib/ids.ts";
+import { DirClaim } from "../../../lib/runtime/dir-claim.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { loadWriteBack, type SyncFileRange, WriteBack } from "../../../lib/runtime/write-back.ts";
 import type { Backend } from "../backend.ts";
@@ -15,6 +27,7 @@ import { checkStore } from "./check.ts";
 import { pragmaValue } from "./connection.ts";
 import { fileName } from "./schema.ts";
 import { valueFileOf } from "./value-file.ts";
+import { WalWriteBack } from "./wal-write-back.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-write-back-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -91,6 +104,22 @@ describe("paced write-back", { skip }, () => {
     assert.ok(dirtyPages >= 1 && dirtyPages <= 2, `${dirtyPages} pages`);
     await store.close();
     await assertComplete(dir);
+  });
+
+  it("opens no database that has taken the place of its own before a checkpoint", async (t) => {
+    const { dir, store } = await openStore(() => 0);
+    await store.close();
+    const claim = new DirClaim([dir]);
+    t.after(() => claim.release());
+    claim.pin(dir);
+    const wal = new WalWriteBack(await sqliteDriver(), store.file, pageBytes, new WriteBack(() => 0));
+
+    renameSync(dir, `${dir}.old`);
+    mkdirSync(dir);
+    copyFileSync(join(`${dir}.old`, fileName), store.file);
+    const steps = { commit() {}, copy() {}, syncDatabase() {} };
+    assert.throws(() => wal.copyPages(steps), { name: "DirReplacedError" });
+    assert.deepEqual(readdirSync(dir), [fileName]);
   });
 
   it("writes back the new frames of the -wal file before a sync, also after a checkpoint", async () => {

@@ -5,6 +5,7 @@
  */
 
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { claimOf } from "../../../lib/runtime/dir-claim.ts";
 import type { SqliteDriver } from "../../../lib/runtime/sqlite.ts";
 import type { WriteBack } from "../../../lib/runtime/write-back.ts";
 
@@ -81,9 +82,11 @@ export class WalWriteBack {
    *
    * A reader stays behind that commit until the database is synced. SQLite therefore copies the pages without
    * syncing them, and no connection of any process can reset or delete the -wal file meanwhile.
-   * @throws the errors of `steps`. The -wal file then still counts as not copied.
+   * @throws DirReplacedError, or the errors of `steps`. The -wal file then still counts as not copied.
    */
   copyPages(steps: CheckpointSteps): void {
+    // Writing the frames may have taken seconds, and a reader creates files beside the database that it opens.
+    claimOf(this.#file)?.checkBlocking();
     const reader = this.#driver.open(this.#file, { readOnly: true });
     try {
       reader.exec("PRAGMA busy_timeout = 10000; BEGIN; SELECT count(*) FROM state");
