@@ -1,5 +1,7 @@
 /** Operations on byte arrays. */
 
+import { isAotBuild } from "./runtime/build.ts";
+
 /** The empty array, shared by all modules. Its buffer must never be transferred to another thread. */
 export const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -44,7 +46,10 @@ type Copy = (this: Uint8Array, target: Uint8Array, at: number, from: number, to:
 /** Looked up on first use, like `nativeCompare`. */
 let nativeCopy: Copy | undefined;
 
-/** Copies bytes [from, to) of `source` to offset `at`, and returns the offset after them. A view would cost more than the copy. */
+/**
+ * Copies bytes [from, to) of `source` to offset `at`, and returns the offset after them. The two ranges must
+ * not overlap. A view would cost more than the copy.
+ */
 export function copyBytes(
   target: Uint8Array,
   at: number,
@@ -52,6 +57,12 @@ export function copyBytes(
   from: number,
   to: number,
 ): number {
+  if (isAotBuild) {
+    // The AOT compiler turns this loop into a block copy, which costs less than a native call.
+    for (let i = from; i < to; i++) target[at++] = source[i]!;
+    return at;
+  }
+
   nativeCopy ??= (globalThis as { Buffer?: { prototype: { copy: Copy } } }).Buffer?.prototype.copy;
   if (nativeCopy === undefined) target.set(source.subarray(from, to), at);
   else nativeCopy.call(source, target, at, from, to);

@@ -124,7 +124,8 @@ let cursor = 0;
 
 /** Unlike the protobuf reader, this allocates nothing and never throws. */
 function readVarint(bytes: Uint8Array): number {
-  const at = cursor;
+  // The AOT compiler cannot infer that a variable of the module is an integer.
+  const at = cursor | 0;
   const first = bytes[at]!;
   if (first < 0x80) {
     cursor = at + 1;
@@ -136,9 +137,11 @@ function readVarint(bytes: Uint8Array): number {
   cursor = at + 2;
   if (second < 0x80) return low;
 
-  let value = low;
-  let byte = second;
-  for (let factor = 0x4000; byte >= 0x80; factor *= 0x80) {
+  // Most revisions and seqs have three bytes, which need no floating-point arithmetic.
+  let byte = bytes[at + 2]!;
+  let value = low | ((byte & 0x7f) << 14);
+  cursor = at + 3;
+  for (let factor = 0x20_0000; byte >= 0x80; factor *= 0x80) {
     byte = bytes[cursor++]!;
     value += (byte & 0x7f) * factor;
   }
@@ -153,28 +156,28 @@ function readField(bytes: Uint8Array): number {
 
 /**
  * A decoded record. Its key and its stored value stay in `bytes`. If it is `isSelfContained`, it is also a version.
- * The fields are only declared, so that the constructor sets each of them once.
+ * Its fields must not use `declare`, which makes the constructor slower in the AOT build.
  */
 export class Row implements RecordFields, DigestedVersion {
-  declare readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array;
   /** The stored value is at [start, keyAt), and the stored key at [keyAt, keyEnd). */
-  declare readonly start: number;
-  declare readonly keyAt: number;
-  declare readonly keyEnd: number;
-  declare readonly createRevision: Revision;
-  declare readonly modRevision: Revision;
-  declare readonly version: number;
-  declare readonly valueBytes: number;
-  declare readonly sub: number;
-  declare readonly seq: number;
-  declare readonly chain: number;
+  readonly start: number;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+  readonly createRevision: Revision;
+  readonly modRevision: Revision;
+  readonly version: number;
+  readonly valueBytes: number;
+  readonly sub: number;
+  readonly seq: number;
+  readonly chain: number;
   /** If set, only the key and the fields have passed a checksum. */
-  declare readonly hasCorruptValue: boolean;
-  declare private readonly leaseAt: number;
-  declare private readonly leaseEnd: number;
-  declare private readonly olderAt: number;
-  declare private readonly olderEnd: number;
-  declare private keyText: string | undefined;
+  readonly hasCorruptValue: boolean;
+  private readonly leaseAt: number;
+  private readonly leaseEnd: number;
+  private readonly olderAt: number;
+  private readonly olderEnd: number;
+  private keyText: string | undefined;
 
   /** Decodes the record that ends at `end`, without verifying it. */
   constructor(bytes: Uint8Array, end: number, hasCorruptValue: boolean) {
