@@ -54,6 +54,10 @@ export interface WireForm {
   writeKeyValue?(buffer: Uint8Array, at: number, hasValue: boolean): number;
 }
 
+export function hasWireForm(version: WireForm): version is Required<WireForm> {
+  return version.writeKeyValue !== undefined;
+}
+
 /** A KeyValue as the store holds it: the key is a binary string. */
 type Version = Omit<KeyValue, "key"> & WireForm & { readonly key: string };
 

@@ -6,7 +6,7 @@
 import { noBytes } from "../lib/bytes.ts";
 import { encodeUtf8 } from "../lib/utf8.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
-import { keyValueFieldSize, keyValueSize, writeKeyValueHead } from "./key-value.ts";
+import { keyValueFieldSize, keyValueSize, type WireForm, writeKeyValueHead } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
 import {
@@ -148,6 +148,8 @@ export interface WatchEvent {
   readonly kind: "put" | "delete";
   readonly kv: KeyValue;
   readonly prevKv: KeyValue | undefined;
+  /** `kv` as the store holds it, which is cheaper to encode. Set only for a put with a small value. */
+  readonly wireForm?: Required<WireForm> | undefined;
 }
 
 /** Consecutive events, each encoded as a field of a WatchResponse, including the tag and length prefix. */
@@ -173,17 +175,37 @@ export function encodeWatchEvents(
   const sizes: number[] = [];
   let copiedBytes = 0;
   for (const event of events) {
+    const wireForm = wireFormOf(event, withPrevKv);
+    if (wireForm !== undefined) {
+      const size = lengthFieldSize(lengthFieldSize(wireForm.keyValueSize(true)));
+      sizes.push(size);
+      copiedBytes += size;
+      continue;
+    }
+
     const { kind, kv } = event;
     const prevKv = withPrevKv ? event.prevKv : undefined;
     const size = lengthFieldSize(eventBodySize(kind, kv, prevKv));
     sizes.push(size);
-    copiedBytes += size;
-    if (kv.value.length >= sharedBytesMin) copiedBytes -= kv.value.length;
-    if (prevKv !== undefined && prevKv.value.length >= sharedBytesMin) copiedBytes -= prevKv.value.length;
+    copiedBytes += size - sharedBytesOf(kv, sharedBytesMin) - sharedBytesOf(prevKv, sharedBytesMin);
   }
+
   const writer = new EventWriter(copiedBytes, sharedBytesMin);
-  for (const event of events) writer.write(event.kind, event.kv, withPrevKv ? event.prevKv : undefined);
+  for (const event of events) {
+    const wireForm = wireFormOf(event, withPrevKv);
+    if (wireForm !== undefined) writer.copyPut(wireForm);
+    else writer.write(event.kind, event.kv, withPrevKv ? event.prevKv : undefined);
+  }
   return { sizes, parts: writer.finish() };
+}
+
+function wireFormOf(event: WatchEvent, withPrevKv: boolean): Required<WireForm> | undefined {
+  return withPrevKv ? undefined : event.wireForm;
+}
+
+/** The length of the value if it is not copied, and otherwise 0. */
+function sharedBytesOf(kv: KeyValue | undefined, sharedBytesMin: number): number {
+  return kv !== undefined && kv.value.length >= sharedBytesMin ? kv.value.length : 0;
 }
 
 function eventBodySize(kind: WatchEvent["kind"], kv: KeyValue, prevKv: KeyValue | undefined): number {
@@ -212,6 +234,13 @@ class EventWriter {
     this.#at = writeNumberField(this.#buffer, at, 0x08, kind === "delete" ? 1 : 0);
     this.#writeKeyValue(0x12, kv);
     if (prevKv !== undefined) this.#writeKeyValue(0x1a, prevKv);
+  }
+
+  copyPut(kv: Required<WireForm>): void {
+    const buffer = this.#buffer;
+    const size = kv.keyValueSize(true);
+    const at = writeLength(buffer, this.#at, 0x5a, lengthFieldSize(size));
+    this.#at = kv.writeKeyValue(buffer, writeLength(buffer, at, 0x12, size), true);
   }
 
   finish(): Uint8Array[] {

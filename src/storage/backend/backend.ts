@@ -307,6 +307,8 @@ export interface Backend {
    * (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An empty result
    * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
    * thrown only if no intact row precedes it.
+   *
+   * A version may have getters, so it cannot be spread. It may also keep the rest of the result in memory.
    */
   history(
     after: HistoryPosition,

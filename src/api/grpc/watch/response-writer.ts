@@ -63,9 +63,9 @@ export class WatchResponseWriter implements WatchSink {
   #queue: Output[] = [];
   /**
    * The batch that filled the call's send buffer. Other watchers may still receive it, because it is in
-   * memory anyway.
+   * memory anyway. The reference is weak, because a few events may keep their whole slice of history alive.
    */
-  #kept: EventBatch | undefined;
+  #kept: WeakRef<EventBatch> | undefined;
 
   /**
    * `onCapacity` is called when the connection has send budget again after a capacity check failed or a pause ends, and
@@ -93,7 +93,7 @@ export class WatchResponseWriter implements WatchSink {
   }
 
   keeps(batch: EventBatch): boolean {
-    return batch === this.#kept;
+    return batch === this.#kept?.deref();
   }
 
   pause(delayMs: number): void {
@@ -162,7 +162,7 @@ export class WatchResponseWriter implements WatchSink {
     this.#sendBudget.isReplaying = last <= replayUpTo;
     // As in etcd, a synced watcher's header has the event's revision, and that of a watcher that is behind may have a later one.
     this.#send({ watchId, responses, lastRevision: isBehind ? revision : last, replayUpTo, next: 0 });
-    if (this.isFull) this.#kept = batch;
+    if (this.isFull) this.#kept = new WeakRef(batch);
     return !this.isFull;
   }
 

@@ -123,7 +123,7 @@ class SliceMatcher {
     let bytes = eventOverheadBytes + 2 * version.key.length;
     if (this.#needsPrevKv(event))
       bytes += this.#readPrevKv(isOverBudget ? new VersionEvent(version, source) : event);
-    else bytes += version.value.length;
+    else bytes += version.valueBytes ?? version.value.length;
     this.#keptBytes += bytes;
 
     for (const matched of keepers) {

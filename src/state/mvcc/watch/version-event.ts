@@ -1,5 +1,6 @@
 /** A version as an event. All watchers of its key share it, so the previous value is read once. */
 
+import { hasWireForm, type WireForm } from "../../../codec/key-value.ts";
 import type { KeyValue } from "../../../codec/kv.ts";
 import { sharedValueBytesMin } from "../../../codec/watch.ts";
 import type { Revision } from "../../../lib/ids.ts";
@@ -10,6 +11,7 @@ import type { StoreEvent } from "../types.ts";
 
 export class VersionEvent implements StoreEvent {
   readonly kind: "put" | "delete";
+  readonly wireForm: Required<WireForm> | undefined;
   readonly #version: Version;
   readonly #source: Pick<MvccStore, "keyValueAt">;
   #kv: KeyValue | undefined = undefined;
@@ -18,6 +20,7 @@ export class VersionEvent implements StoreEvent {
 
   constructor(version: Version, source: Pick<MvccStore, "keyValueAt">) {
     this.kind = version.version === 0 ? "delete" : "put";
+    this.wireForm = hasWireForm(version) ? version : undefined;
     this.#version = version;
     this.#source = source;
   }

@@ -171,6 +171,11 @@ export class ListReader {
     const versions: Version[] = [];
     try {
       this.#readHistory(after, { limit, bytes, upTo, isLenient, firstRows: firstBatchRows }, (row) => {
+        if (row.isSelfContained(true)) {
+          versions.push(row);
+          return row.keyEnd - row.start;
+        }
+
         const version = this.#versionOf(row, isLenient);
         versions.push(version);
         return version.key.length + version.value.length;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { versionSize, writeVersion } from "../../../codec/key-value.ts";
+import { decodeKeyValue, versionSize, writeVersion } from "../../../codec/key-value.ts";
+import { encodeWatchEvents } from "../../../codec/watch.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
@@ -109,6 +110,29 @@ describe("a record", () => {
       const plain = versionFrom(row, row.key, row.value);
       assert.deepEqual(keyValueOf(row, true), keyValueOf(plain, true));
       assert.deepEqual(keyValueOf(row, false), keyValueOf(plain, false));
+    }
+  });
+
+  it("yields the same watch events as the encoder", () => {
+    const rows = samples.map((sample) => decodeRecord(recordOf(sample))!);
+    const stored = rows.filter((row) => row.isSelfContained(true));
+    const events = stored.map((row) => {
+      const kv = decodeKeyValue(keyValueOf(row, true));
+      return { kind: "put" as const, kv, prevKv: kv };
+    });
+    const withWireForm = events.map((event, at) => ({ ...event, wireForm: stored[at] }));
+
+    for (const withPrevKv of [false, true]) {
+      assert.deepEqual(encodeWatchEvents(withWireForm, withPrevKv), encodeWatchEvents(events, withPrevKv));
+    }
+  });
+
+  it("keeps numbers at each boundary of their encoded length", () => {
+    for (let bits = 7; bits < 53; bits += 7) {
+      for (const modRevision of [2 ** bits - 1, 2 ** bits] as Revision[]) {
+        const sample = sampleOf("key", "value", { modRevision });
+        assert.deepEqual(contentOf(decodeRecord(recordOf(sample))!), sample);
+      }
     }
   });
 });

@@ -1,5 +1,6 @@
 /** Helpers shared by the contract suites. */
 import assert from "node:assert/strict";
+import { hasWireForm } from "../../../codec/key-value.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
 import { HistoryBuilder } from "./history-builder.ts";
@@ -22,6 +23,13 @@ export const allBytes = Number.POSITIVE_INFINITY;
 /** Converts the value to a plain Uint8Array, so that a Buffer compares equal. */
 export function plain<T extends { readonly value: Uint8Array }>(row: T | undefined): T | undefined {
   if (row === undefined) return undefined;
+
+  const stored = row as T & Version;
+  if (hasWireForm(stored)) {
+    const { key, modRevision, sub, createRevision, version, lease, value } = stored;
+    return { key, modRevision, sub, createRevision, version, lease, value } as unknown as T;
+  }
+
   const { link: _, ...fields } = row as T & Pick<Version, "link">;
   return { ...fields, value: new Uint8Array(row.value) } as unknown as T;
 }
