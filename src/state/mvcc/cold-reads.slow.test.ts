@@ -35,7 +35,8 @@ const liveKeys = keys.filter((_, at) => at % 3 !== 0);
 const past = 1 + keys.length;
 const index = 10_000 as RaftIndex;
 
-const disk = { nowMs: 0, rowMs: 0, lookupMs: 0 };
+/** `cpuMs` is the part of `nowMs` in which the disk was idle. */
+const disk = { nowMs: 0, cpuMs: 0, rowMs: 0, lookupMs: 0, lookupCpuMs: 0 };
 const time = { monotonicMs: () => disk.nowMs, nextIteration: () => {} };
 const clock = { ...time, iterationBudget: new IterationBudget(time) };
 
@@ -47,7 +48,8 @@ function onDisk<Row>(statement: SqliteStatement<Row>): SqliteStatement<Row> {
       return statement.all(...parameters);
     },
     get(...parameters) {
-      disk.nowMs += disk.lookupMs;
+      disk.nowMs += disk.lookupMs + disk.lookupCpuMs;
+      disk.cpuMs += disk.lookupCpuMs;
       return statement.get(...parameters);
     },
     *iterate(...parameters) {
@@ -119,7 +121,7 @@ describe("on a slow disk with a cold cache", () => {
   let backend: Backend;
 
   before(async () => {
-    backend = await openLocally(dir, {}, withSlowReader, { clock, diskReads: () => disk.nowMs });
+    backend = await openLocally(dir, {}, withSlowReader, { clock, diskReads: () => disk.nowMs - disk.cpuMs });
     const history = new HistoryBuilder();
     for (const key of keys) history.put(key, "old");
     // A third of the keys stay deleted, a third are created again, and a third are overwritten.
@@ -158,6 +160,19 @@ describe("on a slow disk with a cold cache", () => {
     const prefetching = prefetcher.before(position);
     assert.ok(prefetching instanceof Promise);
     await prefetching;
+  });
+
+  it("stops prefetching once reads no longer miss the cache", () => {
+    const position = { revision: past as Revision, sub: 0 };
+    const prefetcher = backend.prefetchHistory!("values");
+    disk.lookupMs = 10;
+    backend.latestMetadata(keys[1]!);
+    assert.ok(prefetcher.before(position) instanceof Promise);
+
+    Object.assign(disk, { lookupMs: 0, lookupCpuMs: 1 });
+    for (const key of keys) backend.latestMetadata(key);
+    disk.lookupCpuMs = 0;
+    assert.equal(prefetcher.before(position), undefined);
   });
 
   for (const [name, operation] of Object.entries(operations)) {

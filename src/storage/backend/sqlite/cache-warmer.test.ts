@@ -36,7 +36,16 @@ function setUp(fileBytes: number) {
       await clock.advance(pauseMs);
     }
   }
-  return { clock, disk, timer, readSlowly };
+
+  /** Makes `count` reads of 1 ms. */
+  function readQuickly(count: number): void {
+    for (let i = 0; i < count; i++) {
+      timer.startRead();
+      clock.pause(1);
+      timer.endRead();
+    }
+  }
+  return { clock, disk, timer, readSlowly, readQuickly };
 }
 
 describe("slow reads", () => {
@@ -68,6 +77,34 @@ describe("slow reads", () => {
 
     await readSlowly();
     assert.equal(timer.isDiskSlow, true);
+  });
+
+  it("stop counting as a slow disk once reads no longer miss the cache", async () => {
+    const { timer, readSlowly, readQuickly } = setUp(MiB);
+    await readSlowly();
+    readQuickly(110);
+    assert.deepEqual([timer.isDiskSlow, timer.isCached], [false, true]);
+
+    await readSlowly();
+    assert.deepEqual([timer.isDiskSlow, timer.isCached], [true, false]);
+  });
+
+  it("keep counting as a slow disk while another thread prefetches, or waits for it", async () => {
+    const { clock, disk, timer, readSlowly, readQuickly } = setUp(MiB);
+    await readSlowly();
+    for (let window = 0; window < 50; window++) {
+      disk.reads++;
+      readQuickly(10);
+    }
+    assert.equal(timer.isDiskSlow, true);
+
+    for (let i = 0; i < 10; i++) {
+      clock.pause(500);
+      timer.startRead();
+      clock.pause(100);
+      timer.endRead();
+    }
+    assert.equal(timer.isCached, false);
   });
 
   it("load nothing if they wait for the CPU, or are rare", async () => {

@@ -15,6 +15,11 @@ const slowDiskWaitMs = 10;
 const countAgeMsMax = 50;
 /** How long the cache counts as cold after a wait for the disk. */
 const coldForMs = 10_000;
+/**
+ * Scans return to batches once they have read for this long without any read from a disk. That covers more
+ * data than the kernel reads ahead. Idle time does not count, because it reveals nothing about the cache.
+ */
+const cachedMsMin = 50;
 /** Index entries per statement while the cache is cold: about five pages. */
 const coldWalkRows = 256;
 /**
@@ -36,6 +41,8 @@ export class ReadTimer {
   #countedMs = 0;
   #coldUntilMs = 0;
   #slowUntilMs = 0;
+  /** The time spent in reads since the process was last seen to read from a disk. */
+  #cachedMs = 0;
   #isCold = false;
   #startMs = 0;
   #loopEndMs = 0;
@@ -59,6 +66,11 @@ export class ReadTimer {
   /** Whether a recent wait for the disk has blocked the event loop for too long. */
   get isDiskSlow(): boolean {
     return this.#nowMs() < this.#slowUntilMs;
+  }
+
+  /** Whether reads have stopped missing the cache since the disk was last slow. */
+  get isCached(): boolean {
+    return this.#slowUntilMs === 0;
   }
 
   /**
@@ -89,22 +101,25 @@ export class ReadTimer {
     if (this.#startMs < this.#countedMs + countAgeMsMax) return;
 
     this.#countedMs = this.#startMs;
-    this.#diskReads = this.#options?.diskReads();
+    this.#countDiskReads();
+    // A read that waited for the CPU looks like a wait for the disk if any thread has read from one meanwhile.
+    if (this.#cachedMs >= cachedMsMin) this.#slowUntilMs = 0;
   }
 
   endRead(): void {
     const nowMs = this.#nowMs();
     const tookMs = nowMs - this.#startMs;
+    // A longer read may have waited for pages that an earlier one requested.
+    this.#cachedMs += Math.min(tookMs, diskWaitMs);
     if (tookMs < slowMs) return;
 
-    const { clock, diskReads, warmer } = this.#options!;
+    const { clock, warmer } = this.#options!;
     clock.iterationBudget.recordSlowCall(this.#startMs);
     if (tookMs < diskWaitMs) return;
 
     // A busy CPU or a garbage collection also makes a read slow.
-    const before = this.#diskReads;
-    this.#diskReads = diskReads();
-    if (before !== undefined && this.#diskReads === before) return;
+    const mayHaveReadDisk = this.#countDiskReads();
+    if (!mayHaveReadDisk) return;
 
     this.#coldUntilMs = nowMs + coldForMs;
     if (tookMs >= slowDiskWaitMs) this.#slowUntilMs = this.#coldUntilMs;
@@ -141,6 +156,16 @@ export class ReadTimer {
   walkRows(rows: number): number {
     const isRepeated = this.#freeChecks > 0;
     return this.#isCold && !isRepeated ? Math.min(rows, coldWalkRows) : rows;
+  }
+
+  /** Returns false if the process is known not to have read from a disk since the last call. */
+  #countDiskReads(): boolean {
+    const before = this.#diskReads;
+    this.#diskReads = this.#options?.diskReads();
+
+    const mayHaveReadDisk = before === undefined || this.#diskReads !== before;
+    if (mayHaveReadDisk) this.#cachedMs = 0;
+    return mayHaveReadDisk;
   }
 
   #nowMs(): number {

@@ -352,6 +352,7 @@ export class SqliteBackend implements Backend {
     return {
       before: (position) => {
         // Prefetching cached rows would add half to the cost of a scan.
+        if (this.#timer.isCached) prefetcher = undefined;
         if (prefetcher === undefined && this.#timer.isDiskSlow) {
           const from = this.#read(() => this.#lists.locate(position));
           prefetcher = new LogPrefetcher(read, from);
