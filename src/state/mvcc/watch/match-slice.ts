@@ -106,11 +106,12 @@ class SliceMatcher {
 
   add(version: Version): void {
     const { source, cursor } = this.#reader;
+    const { key } = version;
     const keepers = this.#keepers;
     keepers.length = 0;
     this.weight++;
 
-    cursor.index.match(version.key, (group) => {
+    cursor.index.match(key, (group) => {
       const matched = this.matches.get(group) ?? this.#addGroup(group, version.modRevision);
       matched.count(version);
       if (matched.keepsEvents) keepers.push(matched);
@@ -120,7 +121,7 @@ class SliceMatcher {
 
     const event = new VersionEvent(version, source);
     const isOverBudget = this.#keptBytes > sliceKeptBytesMax;
-    let bytes = eventOverheadBytes + 2 * version.key.length;
+    let bytes = eventOverheadBytes + 2 * key.length;
     if (this.#needsPrevKv(event))
       bytes += this.#readPrevKv(isOverBudget ? new VersionEvent(version, source) : event);
     else bytes += version.valueBytes ?? version.value.length;

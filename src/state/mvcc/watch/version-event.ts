@@ -11,7 +11,6 @@ import type { StoreEvent } from "../types.ts";
 
 export class VersionEvent implements StoreEvent {
   readonly kind: "put" | "delete";
-  readonly wireForm: Required<WireForm> | undefined;
   readonly #version: Version;
   readonly #source: Pick<MvccStore, "keyValueAt">;
   #kv: KeyValue | undefined = undefined;
@@ -20,7 +19,6 @@ export class VersionEvent implements StoreEvent {
 
   constructor(version: Version, source: Pick<MvccStore, "keyValueAt">) {
     this.kind = version.version === 0 ? "delete" : "put";
-    this.wireForm = hasWireForm(version) ? version : undefined;
     this.#version = version;
     this.#source = source;
   }
@@ -31,6 +29,12 @@ export class VersionEvent implements StoreEvent {
 
   get binaryKey(): string {
     return this.#version.key;
+  }
+
+  /** A getter, because one more field makes the constructor several times slower in the AOT build. */
+  get wireForm(): Required<WireForm> | undefined {
+    const version = this.#version;
+    return hasWireForm(version) ? version : undefined;
   }
 
   /**
