@@ -6,6 +6,8 @@ import { format, type Metric, type Results } from "./results.ts";
 export interface Column<Field extends string> extends Metric {
   readonly field: Field;
   readonly isHigherBetter?: boolean;
+  /** Whether each ratio is followed by the lowest and the highest ratio of a single round. */
+  readonly hasSpread?: boolean;
   /** The goal for the geometric mean. `goal` applies to each workload. */
   readonly meanGoal?: Metric["goal"];
   /** Replaces `goal` for the workloads that it names. */
@@ -101,24 +103,47 @@ function metricOf({ title }: Table, row: string, column: Column<string>): Metric
 function addMeans(results: Results, { name }: Subject, comparison: Table, rows: readonly string[]): void {
   for (const column of comparison.columns) {
     const medians = rows.map((row) => results.median(metricOf(comparison, row, column).title, name)!);
-    const logSum = medians.reduce((sum, median) => sum + Math.log(median), 0);
-    results.add(metricOf(comparison, meanRow, column), name, Math.exp(logSum / medians.length));
+    results.add(metricOf(comparison, meanRow, column), name, geometricMean(medians));
   }
 }
 
+function geometricMean(values: readonly number[]): number {
+  const logSum = values.reduce((sum, value) => sum + Math.log(value), 0);
+  return Math.exp(logSum / values.length);
+}
+
+/** Describes the range, over the rounds, of the geometric mean of the metrics' ratios. */
+function spreadOf({ results, rounds }: Context, metrics: readonly Metric[]): string {
+  const ratioIn = (round: number, { title }: Metric) =>
+    results.samples(title, "etclite")[round]! / results.samples(title, results.baseline)[round]!;
+  const ratios = Array.from({ length: rounds }, (_, round) =>
+    geometricMean(metrics.map((metric) => ratioIn(round, metric))),
+  );
+  return `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
+}
+
 function report(
-  { results, subjects }: Context,
+  context: Context,
   comparison: Table,
   completed: readonly string[],
   failures: readonly Failure[],
 ): string {
+  const { results, subjects, rounds } = context;
   const { columns } = comparison;
   const isCompared = subjects.length > 1;
+  const showsSpread = (column: Column<string>) => isCompared && rounds > 1 && column.hasSpread === true;
   const cellsOf = (row: string, column: Column<string>): string[] => {
     const metric = metricOf(comparison, row, column);
     const medians = subjects.map(({ name }) => format(results.median(metric.title, name)!, metric));
     if (!isCompared) return medians;
-    return [row === meanRow ? "" : medians.join(" → "), results.ratio(metric)?.toFixed(2) ?? ""];
+
+    const values = row === meanRow ? "" : medians.join(" → ");
+    const ratio = results.ratio(metric)?.toFixed(2) ?? "";
+    if (!showsSpread(column)) return [values, ratio];
+
+    const workloads = row === meanRow ? completed : [row];
+    const metrics = workloads.map((workload) => metricOf(comparison, workload, column));
+    return [values, `${ratio} (${spreadOf(context, metrics)})`];
   };
   const head = columns.flatMap(({ title, unit }) => [`${title}, ${unit}`, ...(isCompared ? ["ratio"] : [])]);
   const rows = [...completed, meanRow].map((row) => [
@@ -127,9 +152,10 @@ function report(
   ]);
   const { baseline } = results;
   const legend = isCompared ? ` Values are ${baseline} → etclite, and ratios are etclite / ${baseline}.` : "";
+  const spreadLegend = columns.some(showsSpread) ? " The range of the rounds' ratios is in parentheses." : "";
   return [
     `### ${comparison.title}`,
-    `${comparison.settings}${legend}`,
+    `${comparison.settings}${legend}${spreadLegend}`,
     table(["workload", ...head], rows),
     failures.length > 0 ? `**Failed, and excluded from the means:** ${listFailures(failures)}.` : [],
     isCompared ? listLosses(results, comparison, completed) : [],

@@ -6,6 +6,7 @@ import { eventually } from "../src/lib/testing/eventually.ts";
 import {
   type ApiServer,
   ControlPlanes,
+  type KubeBinaries,
   kubeBinaries,
   type Member,
 } from "../test/compat/kubernetes/control-planes.ts";
@@ -19,14 +20,22 @@ import { type Context, extraFlagsOf, mebibytes, orderForRound, type Subject, sle
 import { shapes } from "./deployment.ts";
 
 const columns = [
-  { field: "cpuMs", title: "server CPU", unit: "ms", meanGoal: { ratioMax: 0.6 } },
-  { field: "latencyMs", title: "mean latency", unit: "ms", digits: 1, meanGoal: { ratioMax: 0.8 } },
+  { field: "cpuMs", title: "server CPU", unit: "ms", hasSpread: true, meanGoal: { ratioMax: 0.6 } },
+  {
+    field: "latencyMs",
+    title: "mean latency",
+    unit: "ms",
+    digits: 1,
+    hasSpread: true,
+    meanGoal: { ratioMax: 0.8 },
+  },
   { field: "writtenMB", title: "written", unit: "MB", digits: 1 },
   { field: "anonymousMiB", title: "anonymous memory", unit: "MiB", meanGoal: { ratioMax: 0.8 } },
 ] as const satisfies readonly Column<string>[];
 
 type Cost = Record<(typeof columns)[number]["field"], number>;
 type CostByPhase = Record<string, Cost>;
+type Counters = Record<"cpuSeconds" | "writtenBytes" | "requestSeconds" | "requests", number>;
 
 const podsPerDeployment = 50;
 const renewalsPerSecond = 2;
@@ -49,48 +58,77 @@ export async function kubernetes(context: Context): Promise<void> {
   const binaries = await kubeBinaries(context.kubernetesDir);
   const version = (await mustExec(binaries.apiserver, ["--version"])).stdout.trim();
   // Each phase needs the state that the previous one leaves, so they are all measured before they are compared.
-  const runs = new Map(context.subjects.map((subject) => [subject, [] as CostByPhase[]]));
+  const runs: Map<Subject, CostByPhase>[] = [];
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of orderForRound(context, round)) {
-      console.error(`kubernetes, round ${round + 1}: ${subject.name}`);
-      const dir = join(context.dir, `kubernetes-${subject.name}`);
-      const plane = new MeasuredControlPlane(
-        await ControlPlanes.create(dir, subject.binary, binaries),
-        extraFlagsOf(context, subject),
-      );
-      runs.get(subject)!.push(await measurePhases(plane, sizeOf(context)).finally(() => plane.kill()));
-      rmSync(dir, { recursive: true });
-    }
+    console.error(`kubernetes, round ${round + 1}`);
+    runs.push(await measureRound(context, binaries, orderForRound(context, round)));
   }
+
   const comparison = {
     title: `Kubernetes control plane: ${shapes.cluster.title}`,
-    settings: describeSettings(context, [version, `Rounds: ${context.rounds}`]),
+    settings: describeSettings(context, [
+      version,
+      `Rounds: ${context.rounds}, with all control planes running at once`,
+    ]),
     workloads: ["boot", "rollout", "steady", "reboot", "teardown"],
     columns,
-    measure: async (subject: Subject, phase: string, round: number) => runs.get(subject)![round]![phase]!,
+    measure: async (subject: Subject, phase: string, round: number) => runs[round]!.get(subject)![phase]!,
   };
   await compare(context, [comparison]);
 }
 
-async function measurePhases(plane: MeasuredControlPlane, size: Size): Promise<CostByPhase> {
+/** Runs a control plane on each subject at the same time, so that all meet the same load on the host. */
+async function measureRound(
+  context: Context,
+  binaries: KubeBinaries,
+  subjects: readonly Subject[],
+): Promise<Map<Subject, CostByPhase>> {
+  const dir = join(context.dir, "kubernetes");
+  const planes: MeasuredControlPlane[] = [];
+  for (const subject of subjects) {
+    const world = await ControlPlanes.create(join(dir, subject.name), subject.binary, binaries);
+    planes.push(new MeasuredControlPlane(world, extraFlagsOf(context, subject)));
+  }
+
+  await measurePhases(planes, sizeOf(context)).finally(() => onAll(planes, (plane) => plane.kill()));
+  rmSync(dir, { recursive: true });
+  return new Map(subjects.map((subject, at) => [subject, planes[at]!.costs]));
+}
+
+type Action = (plane: MeasuredControlPlane) => Promise<void>;
+
+/** Waits for all planes even if one fails, because the others may still be starting processes. */
+async function onAll(planes: readonly MeasuredControlPlane[], action: Action): Promise<void> {
+  const actions = planes.map(action);
+  await Promise.allSettled(actions);
+  await Promise.all(actions);
+}
+
+async function measurePhases(planes: readonly MeasuredControlPlane[], size: Size): Promise<void> {
   const pods = size.deployments * podsPerDeployment;
-  const boot = await plane.costOf(() => plane.start());
-  const rollout = await plane.costOf(async () => {
+  // A phase lasts until all planes have completed it. Otherwise, work that the faster one defers would be lost.
+  const measure = async (phase: string, action: Action) => {
+    await onAll(planes, action);
+    await onAll(planes, (plane) => plane.endPhase(phase));
+  };
+
+  await measure("boot", (plane) => plane.start());
+  await measure("rollout", async ({ client }) => {
     for (let index = 0; index < size.deployments; index++)
-      await plane.client.create(deploymentsPath, deployment(`service-${index}`, size.annotationBytes));
-    await untilPodCount(plane.client, pods);
+      await client.create(deploymentsPath, deployment(`service-${index}`, size.annotationBytes));
+    await untilPodCount(client, pods);
   });
-  const steady = await plane.costOf(() => simulateKubelets(plane.client, size));
-  await plane.kill();
-  const reboot = await plane.costOf(async () => {
+  await measure("steady", ({ client }) => simulateKubelets(client, size));
+
+  await onAll(planes, (plane) => plane.kill());
+  await measure("reboot", async (plane) => {
     await plane.start();
     await untilPodCount(plane.client, pods);
   });
-  const teardown = await plane.costOf(async () => {
-    await plane.client.delete(deploymentsPath);
-    await untilPodCount(plane.client, 0);
+  await measure("teardown", async ({ client }) => {
+    await client.delete(deploymentsPath);
+    await untilPodCount(client, 0);
   });
-  return { boot, rollout, steady, reboot, teardown };
 }
 
 function deployment(name: string, annotationBytes: number): unknown {
@@ -130,11 +168,14 @@ async function simulateKubelets(client: KubeClient, { nodes, steadySeconds }: Si
 
 /** The members, one API server and one controller manager. */
 class MeasuredControlPlane {
+  readonly costs: CostByPhase = {};
   readonly #world: ControlPlanes;
   readonly #flags: readonly string[];
   #members: readonly Member[] = [];
   #api: ApiServer | undefined;
   #controllers: Daemon | undefined;
+  /** The counters at the end of the last phase. Undefined if the processes have started since. */
+  #before: Counters | undefined;
 
   constructor(world: ControlPlanes, memberFlags: readonly string[]) {
     this.#world = world;
@@ -167,14 +208,17 @@ class MeasuredControlPlane {
       this.#controllers?.stop(0),
     ]);
     this.#api = undefined;
+    this.#before = undefined;
   }
 
-  async costOf(phase: () => Promise<void>): Promise<Cost> {
-    const before = this.#api && (await this.#counters());
-    await phase();
+  /** Adds the cost since the last phase, or since the start, to `costs`. */
+  async endPhase(phase: string): Promise<void> {
+    const before = this.#before;
     const after = await this.#counters();
-    const increase = (name: keyof typeof after) => after[name] - (before?.[name] ?? 0);
-    return {
+    this.#before = after;
+
+    const increase = (name: keyof Counters) => after[name] - (before?.[name] ?? 0);
+    this.costs[phase] = {
       cpuMs: 1000 * increase("cpuSeconds"),
       latencyMs: (1000 * increase("requestSeconds")) / increase("requests"),
       writtenMB: increase("writtenBytes") / 1e6,
@@ -182,7 +226,7 @@ class MeasuredControlPlane {
     };
   }
 
-  async #counters() {
+  async #counters(): Promise<Counters> {
     const metrics = await this.client.text("/metrics");
     return {
       cpuSeconds: this.#members.reduce((sum, { server }) => sum + server.cpuSeconds(), 0),

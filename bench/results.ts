@@ -73,6 +73,11 @@ export class Results {
     console.error(`${subject.padEnd(7)} ${metric.title}: ${format(value, metric)} ${metric.unit}`);
   }
 
+  /** Returns one value per round. */
+  samples(title: string, subject: SubjectName): readonly number[] {
+    return this.#samples.get(`${title}/${subject}`) ?? [];
+  }
+
   median(title: string, subject: SubjectName): number | undefined {
     const samples = this.#samples.get(`${title}/${subject}`)?.toSorted((a, b) => a - b);
     if (!samples) return undefined;
@@ -157,7 +162,7 @@ export class Results {
   }
 
   #summary(title: string, subject: SubjectName): Summary {
-    return { median: this.median(title, subject), figures: this.#samples.get(`${title}/${subject}`) ?? [] };
+    return { median: this.median(title, subject), figures: this.samples(title, subject) };
   }
 }
 
