@@ -2,6 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ServerProcess } from "../test/framework/server-process.ts";
+import type { CardSpeed } from "./card.ts";
 import type { Results, SubjectName } from "./results.ts";
 
 export interface Subject {
@@ -36,6 +37,8 @@ export interface Shape {
   readonly tls: boolean;
   /** If set, each member has a simulated disk on which every sync takes this long. */
   readonly syncDelayMs?: number;
+  /** If set, each member has a simulated SD card instead. */
+  readonly card?: CardSpeed;
 }
 
 /** Settings of the `cold`, `applications`, `slow-disk` and `quiet` workloads. */

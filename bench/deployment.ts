@@ -8,6 +8,7 @@ import { exec, mustExec } from "../test/framework/exec.ts";
 import { Random } from "../test/framework/random.ts";
 import { buildGoBinary, tool } from "../test/framework/tools.ts";
 import { createLossStats, PowerDisk } from "../test/robustness/power/power-disk.ts";
+import { Card } from "./card.ts";
 import { type Context, extraFlagsOf, type Shape, type Subject } from "./context.ts";
 
 /** The deployments, by the names that `--shapes` accepts. */
@@ -21,6 +22,7 @@ export interface Measurement {
   readonly operationsPerSecond: number;
   /** The CPU time of all members per operation. */
   readonly cpuMicros: number;
+  readonly p50Ms: number;
   readonly p99Ms: number;
   /** The largest peak RSS of a member, including the preloading of the data. */
   readonly peakRssMiB: number;
@@ -88,7 +90,8 @@ export async function withDeployment<T>(
 }
 
 /** Uses the file system of the power suite, but never cuts its power. Unlike strace, it also works with Go binaries. */
-function slowDisksFor({ members }: Cluster, { syncDelayMs }: Shape): PowerDisk[] {
+function slowDisksFor({ members }: Cluster, { syncDelayMs, card }: Shape): (PowerDisk | Card)[] {
+  if (card !== undefined) return members.map(({ dataDir }) => new Card(dataDir, card));
   if (syncDelayMs === undefined) return [];
   const options = { syncDelayMs, random: new Random(0), lossStats: createLossStats() };
   return members.map(({ dataDir }) => new PowerDisk({ ...options, dir: dirname(dataDir) }));

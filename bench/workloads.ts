@@ -9,6 +9,7 @@ import type { Context } from "./context.ts";
 import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { kubernetes } from "./kubernetes.ts";
+import { slowCard, slowNetwork } from "./latency.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
 import { sharedLog } from "./shared-log.ts";
@@ -31,6 +32,8 @@ export const publishedNames = [
   "applications",
   "growth",
   "slow-disk",
+  "slow-card",
+  "slow-network",
   "startup",
   "idle",
   "memory",
@@ -47,6 +50,8 @@ export const workloads: readonly Workload[] = [
   { names: ["applications"], run: applications },
   { names: ["growth"], run: growth },
   { names: ["slow-disk"], run: slowDisk },
+  { names: ["slow-card"], run: slowCard },
+  { names: ["slow-network"], run: slowNetwork },
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// A workload is a closed loop: each of its workers starts the next step when the previous one has completed.
+// A workload is a closed loop unless it has a rate: each of its workers starts the next step when the previous one
+// has completed.
 type workload struct {
 	workers int
 	// step runs a worker's n-th step and checks the responses. Its duration is one latency sample.
@@ -23,6 +24,10 @@ type workload struct {
 	revisions int64
 	// pauseMax, if set, makes each worker wait for a random time up to this long after a step.
 	pauseMax time.Duration
+	// rate, if set, replaces the workers: this many steps per second start at random times.
+	rate float64
+	// neighbor, if set, runs beside the measured steps. It returns the number of revisions that it has created.
+	neighbor func(duration time.Duration) (revisions int64, err error)
 	// writers, if set, put keys in the background.
 	writers *writers
 	// drain, if set, waits for the work that the steps left in progress. The wait is part of the measured time.
@@ -35,6 +40,7 @@ type applicationResult struct {
 	OperationsPerSecond float64 `json:"operationsPerSecond"`
 	// CPUMicros is the CPU time of all members per operation.
 	CPUMicros float64 `json:"cpuMicros"`
+	P50Ms     float64 `json:"p50Ms"`
 	P99Ms     float64 `json:"p99Ms"`
 	// PeakRSSMiB is the largest peak RSS of a member since it started.
 	PeakRSSMiB float64 `json:"peakRssMiB"`
@@ -96,7 +102,9 @@ func (w workload) measure(c *cluster, warmUp, duration time.Duration) (result ap
 		return result, err
 	}
 	putsBefore, _ := w.writers.progress()
+	waitForNeighbor := w.startNeighbor(c, duration)
 	latencies, err := w.runFor(c, duration, completed)
+	neighborRevisions := waitForNeighbor()
 	if err != nil {
 		return result, err
 	}
@@ -109,18 +117,23 @@ func (w workload) measure(c *cluster, warmUp, duration time.Duration) (result ap
 	}
 	puts, fastestPut := w.writers.progress()
 	operations := float64(len(latencies) * max(w.operations, 1))
+	latency := percentilesOf(latencies)
 	return applicationResult{
 		OperationsPerSecond: operations / after.at.Sub(before.at).Seconds(),
 		CPUMicros:           float64((after.cpu - before.cpu).Microseconds()) / operations,
-		P99Ms:               percentilesOf(latencies).P99,
+		P50Ms:               latency.P50,
+		P99Ms:               latency.P99,
 		PeakRSSMiB:          float64(after.peakRSSKiB) / 1024,
 		PutsPerSecond:       float64(puts-putsBefore) / after.at.Sub(before.at).Seconds(),
 		FastestPutMs:        float64(fastestPut.Microseconds()) / 1000,
-	}, w.check(c, firstRevision, len(warm)+len(latencies))
+	}, w.check(c, firstRevision+neighborRevisions, len(warm)+len(latencies))
 }
 
 // runFor runs all workers, advances their step counts in `completed`, and returns the latency of every step.
 func (w workload) runFor(c *cluster, duration time.Duration, completed []int) ([]time.Duration, error) {
+	if w.rate > 0 {
+		return w.runAtRate(c, duration)
+	}
 	deadline := time.Now().Add(duration)
 	latencies := make([][]time.Duration, w.workers)
 	var workers sync.WaitGroup

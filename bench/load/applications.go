@@ -32,6 +32,13 @@ var applications = map[string]preparation{
 	"queue":           workQueue,
 	"json-put":        jsonCalls(jsonConnection.put, 1),
 	"json-get":        jsonCalls(jsonConnection.get, 0),
+
+	"put-beside-compaction": putsBesideCompaction,
+	"put-beside-load":       putsBesideLoad,
+	"get-at-leader":         atMember(isLeader, getsAtRate),
+	"get-at-follower":       atMember(isFollower, getsAtRate),
+	"put-at-leader":         atMember(isLeader, putsAtRate),
+	"put-at-follower":       atMember(isFollower, putsAtRate),
 }
 
 // overwrites puts a new value to a random key of the table in every step.

@@ -32,6 +32,8 @@ export interface PowerDiskOptions {
   readonly ignoreSyncs?: string | undefined;
   /** The minimum duration of a sync, also of the one that ends a write with O_DSYNC. The default is 0. */
   readonly syncDelayMs?: number;
+  /** The total rate of writes, in bytes per second. There is no limit by default. */
+  readonly writeBytesPerSecond?: number;
   readonly lossStats: LossStats;
 }
 
@@ -70,10 +72,11 @@ export class PowerDisk {
   /** Mounts the disk with the surviving data, unless it is already mounted. */
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
-    const { dir, ignoreSyncs, syncDelayMs = 0 } = this.#options;
+    const { dir, ignoreSyncs, syncDelayMs = 0, writeBytesPerSecond = 0 } = this.#options;
     const binary = await buildGoBinary("test/robustness/power/disk");
     const args = [
       `--sync-delay=${syncDelayMs}ms`,
+      `--write-rate=${writeBytesPerSecond}`,
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
       ...(ignoreSyncs === undefined ? [] : ["--ignore-syncs", ignoreSyncs]),
     ];

@@ -59,11 +59,12 @@ type disk struct {
 	ignored *regexp.Regexp
 	// Minimum duration of a sync.
 	syncDelay time.Duration
+	writes    throttle
 }
 
-func newDisk(ignored *regexp.Regexp, syncDelay time.Duration) *disk {
+func newDisk(ignored *regexp.Regexp, syncDelay time.Duration, writeRate int64) *disk {
 	d := &disk{
-		ignored: ignored, syncDelay: syncDelay,
+		ignored: ignored, syncDelay: syncDelay, writes: throttle{bytesPerSecond: writeRate},
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		nodes:         map[uint64]*node{},
 		handles:       map[uint64]*handle{},
@@ -365,6 +366,7 @@ func (d *disk) Read(_ <-chan struct{}, in *fuse.ReadIn, buffer []byte) (fuse.Rea
 }
 
 func (d *disk) Write(_ <-chan struct{}, in *fuse.WriteIn, bytes []byte) (uint32, fuse.Status) {
+	d.writes.wait(len(bytes))
 	if !d.beginChange() {
 		return 0, fuse.EIO
 	}

@@ -29,21 +29,22 @@ func main() {
 	from := flag.String("from", "", "directory with the initial disk contents")
 	ignored := flag.String("ignore-syncs", "", "regular expression; matching files and directories are never synced")
 	syncDelay := flag.Duration("sync-delay", 0, "minimum duration of a sync, which takes up to 1 ms more")
+	writeRate := flag.Int64("write-rate", 0, "bytes per second that all writes share; 0 means no limit")
 	flag.Parse()
-	if err := run(*from, *ignored, *syncDelay); err != nil {
+	if err := run(*from, *ignored, *syncDelay, *writeRate); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(from, ignored string, syncDelay time.Duration) error {
+func run(from, ignored string, syncDelay time.Duration, writeRate int64) error {
 	var pattern *regexp.Regexp
 	if ignored != "" {
 		pattern = regexp.MustCompile(ignored)
 	}
 	// Ctrl-C signals the entire process group. This process must outlive its users, or the mount would be left behind.
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
-	d := newDisk(pattern, syncDelay)
+	d := newDisk(pattern, syncDelay, writeRate)
 	if from != "" {
 		if err := d.load(d.nodes[fuse.FUSE_ROOT_ID], from, map[uint64]*node{}); err != nil {
 			return err
