@@ -110,6 +110,14 @@ describe("a ReadIndex round", () => {
     assert.equal(requests.length, 3);
   });
 
+  it("starts when its timer fires, even if the clock shows an earlier time", async () => {
+    const { clock, requests, readAndWait } = setUp();
+    clock.monotonicMs = () => 0;
+    await readAndWait(0);
+    await readAndWait(2);
+    assert.deepEqual([requests.length, clock.pendingTimers], [2, 0]);
+  });
+
   it("ignores responses to requests that this process has not sent", async () => {
     const { requests, reads, outcomes, readAndWait } = setUp();
     await readAndWait(5);

@@ -193,7 +193,8 @@ export class LinearizableReads {
     this.#isOverlapScheduled = true;
     clock.after(delayMs, () => {
       this.#isOverlapScheduled = false;
-      this.#startRoundWhenDue();
+      // The time is not checked again: a clock that is coarser than the timer may not have advanced.
+      if (this.#needsRound) this.#startRound();
     });
   }
 
