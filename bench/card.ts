@@ -1,6 +1,6 @@
 /**
  * A simulated SD card with ext4. Its image is a file on the power suite's disk, which delays syncs and limits
- * the rate of writes. The loop device passes on one request at a time, so a sync waits for all earlier writes.
+ * the rate of writes. The loop device passes on one request at a time, so a sync waits for earlier writes.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmdirSync } from "node:fs";

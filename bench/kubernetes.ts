@@ -97,7 +97,7 @@ async function measureRound(
 
 type Action = (plane: MeasuredControlPlane) => Promise<void>;
 
-/** Waits for all planes even if one fails, because the others may still be starting processes. */
+/** Waits for all planes even if one fails, because another may still be starting processes. */
 async function onAll(planes: readonly MeasuredControlPlane[], action: Action): Promise<void> {
   const actions = planes.map(action);
   await Promise.allSettled(actions);
@@ -106,7 +106,7 @@ async function onAll(planes: readonly MeasuredControlPlane[], action: Action): P
 
 async function measurePhases(planes: readonly MeasuredControlPlane[], size: Size): Promise<void> {
   const pods = size.deployments * podsPerDeployment;
-  // A phase lasts until all planes have completed it. Otherwise, work that the faster one defers would be lost.
+  // A phase lasts until all planes have completed it. Otherwise, deferred work could go uncounted.
   const measure = async (phase: string, action: Action) => {
     await onAll(planes, action);
     await onAll(planes, (plane) => plane.endPhase(phase));

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A workload is a closed loop unless it has a rate: each of its workers starts the next step when the previous one
-// has completed.
+// A workload is a closed loop unless it has a rate: each of its workers starts the next step when the
+// previous one has completed.
 type workload struct {
 	workers int
 	// step runs a worker's n-th step and checks the responses. Its duration is one latency sample.

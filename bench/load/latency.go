@@ -17,7 +17,7 @@ const (
 	keysPerTxn    = 100
 )
 
-// runAtRate starts steps without waiting for earlier ones, so a stall delays as many as it would for independent clients.
+// runAtRate starts steps without waiting for earlier ones, as independent clients would.
 func (w workload) runAtRate(c *cluster, duration time.Duration) ([]time.Duration, error) {
 	var steps sync.WaitGroup
 	var lock sync.Mutex
@@ -122,7 +122,7 @@ func putBatch(c *cluster, t table, keyOf func(i int) string) error {
 	return err
 }
 
-// putsBesideCompaction overwrites a random half of a table first, so that the compaction changes nearly every page.
+// putsBesideCompaction overwrites a random half of a table first, so that the compaction changes most pages.
 func putsBesideCompaction(c *cluster) (workload, error) {
 	t, err := c.preload("/records/", 30_000, 512)
 	order := rand.Perm(t.keys)
