@@ -1,6 +1,6 @@
 /** The output of `--version`: etcd's lines, which other tools parse, followed by etclite's version and build. */
 import packageJson from "../../package.json" with { type: "json" };
-import { isAotBuild } from "../lib/runtime/build.ts";
+import { isAotBuild } from "../lib/build.ts";
 import { etcdVersion } from "../lib/versions.ts";
 
 /** Defined at build time by compile.ts. */

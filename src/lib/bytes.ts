@@ -1,6 +1,6 @@
 /** Operations on byte arrays. */
 
-import { isAotBuild } from "./runtime/build.ts";
+import { isAotBuild } from "./build.ts";
 
 /** The empty array, shared by all modules. Its buffer must never be transferred to another thread. */
 export const noBytes: Uint8Array = new Uint8Array(0);

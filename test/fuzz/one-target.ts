@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, openSync, readdirSync, readFileSync, writeFileSync, writevSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { isAotBuild } from "../../src/lib/runtime/build.ts";
+import { isAotBuild } from "../../src/lib/build.ts";
 import { repository } from "../framework/paths.ts";
 import { Random } from "../framework/random.ts";
 import { BlockCoverage, noCoverage } from "./block-coverage.ts";

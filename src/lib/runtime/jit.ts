@@ -1,5 +1,5 @@
 /** Turns off Bun's JIT compiler for the calling thread, because its code does not fit into the smallest memory limits. */
-import { isAotBuild } from "./build.ts";
+import { isAotBuild } from "../build.ts";
 
 const engine = (globalThis as { Bun?: { readonly unsafe: { setJITPolicy?(scale: number): void } } }).Bun;
 const brieflyMs = 1_000;

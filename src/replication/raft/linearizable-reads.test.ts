@@ -169,7 +169,7 @@ describe("a ReadIndex round", () => {
   });
 });
 
-/** Members that read and write while their messages are lost, repeated and reordered, and their leaders change. */
+/** Members that read and write while messages are lost, repeated and reordered, and leaders change. */
 class FaultyCluster {
   readonly cluster: Cluster;
   readonly clock = new FakeClock();

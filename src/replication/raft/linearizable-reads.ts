@@ -118,7 +118,7 @@ export class LinearizableReads {
     this.#scheduleRound();
   }
 
-  /** Starts a round with the new leader. Pure leadership checks (`needsState` false) fail with `notLeader`. */
+  /** Starts a round with the new leader. Leadership checks (`needsState` false) fail with `notLeader`. */
   leaderChanged(): void {
     const leadershipChecks = this.#unconfirmed.filter(({ needsState }) => !needsState);
     this.#unconfirmed = this.#unconfirmed.filter(({ needsState }) => needsState);

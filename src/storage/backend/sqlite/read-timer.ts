@@ -102,7 +102,7 @@ export class ReadTimer {
 
     this.#countedMs = this.#startMs;
     this.#countDiskReads();
-    // A read that waited for the CPU looks like a wait for the disk if any thread has read from one meanwhile.
+    // A wait for the CPU passes for a wait for the disk if any thread has read from one meanwhile.
     if (this.#cachedMs >= cachedMsMin) this.#slowUntilMs = 0;
   }
 

@@ -173,11 +173,13 @@ export class Row implements RecordFields, DigestedVersion {
   readonly chain: number;
   /** If set, only the key and the fields have passed a checksum. */
   readonly hasCorruptValue: boolean;
-  private readonly leaseAt: number;
-  private readonly leaseEnd: number;
-  private readonly olderAt: number;
-  private readonly olderEnd: number;
-  private keyText: string | undefined;
+  /** Offsets in `bytes` of the fields that are decoded on demand. */
+  readonly leaseAt: number;
+  readonly leaseEnd: number;
+  readonly olderAt: number;
+  readonly olderEnd: number;
+  /** The value of `key`, once it has been decoded. */
+  keyText: string | undefined;
 
   /** Decodes the record that ends at `end`, without verifying it. */
   constructor(bytes: Uint8Array, end: number, hasCorruptValue: boolean) {
