@@ -60,7 +60,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 133,
+  firstSeed: 46,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
@@ -86,7 +86,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 26,
+  firstSeed: 48,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<StoreWatcher>();
@@ -114,7 +114,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  firstSeed: 11,
+  firstSeed: 13,
   equivalent:
     "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
