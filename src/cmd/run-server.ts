@@ -135,7 +135,12 @@ async function serve(
     return stop.signal.aborted ? await stop.requested : 0;
   } catch (cause) {
     // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first one.
-    if (stop.signal.aborted && (await stop.requested) !== 0) return 1;
+    if (stop.signal.aborted) {
+      const isFirstError = (await stop.requested) === 0;
+      if (isFirstError) stop.fatal(toError(cause));
+      return 1;
+    }
+
     const error = withLocation(cause, config.locations);
     logger.fatal("failed to start etcd", { error: describeStartError(error) });
     return error instanceof ConfigError ? error.exitStatus : 1;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
@@ -24,4 +24,18 @@ it("a server keeps running after signals that it ignores", {
   await member.stop();
   assert.match(member.log(), /"received signal; shutting down","signal":"terminated"/);
   assert.doesNotMatch(member.log(), /[Dd]ebugger/);
+});
+
+it("a server does not report an error during shutdown as a failed start", {
+  timeout: 120_000,
+  skip: process.platform === "win32" && "needs POSIX signals",
+}, async () => {
+  const member = await ClusterMember.create("moved", { dir });
+  member.start(flagsOf([member]));
+  await member.ready();
+
+  renameSync(join(member.dataDir, "member"), join(member.dataDir, "old"));
+  assert.equal(await member.stop(), 1);
+  assert.match(member.log(), /"fatal error; stopping the server".*was moved, deleted or replaced/);
+  assert.doesNotMatch(member.log(), /failed to start etcd/);
 });
