@@ -252,6 +252,20 @@ describe("an etcd data directory", () => {
     }
   });
 
+  it("attributes etclite's WAL to etclite if only the database is etcd's", { timeout }, async () => {
+    const dir = await etcdDir("copied-snapshot");
+    const stores = join(dir, "member", "snap", "etclite");
+    const wal = join(dir, "member", "wal");
+    mkdirSync(join(stores, "store"), { recursive: true });
+    rmSync(wal, { recursive: true });
+    mkdirSync(wal);
+    writeFileSync(join(wal, "owner"), "");
+
+    const expected = `of both etclite (${stores}, ${wal}) and etcd (${databaseOf(dir)}):`;
+    const namesOwners = ({ message }: Error) => message.includes(expected);
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), namesOwners);
+  });
+
   it("does not replace existing etclite data", { timeout }, async () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");

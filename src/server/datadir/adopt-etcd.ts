@@ -29,7 +29,7 @@ import {
 } from "./etcd-guard-file.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
 import { checkDiskSpaceForImport } from "./import-space.ts";
-import { databaseNames, etcliteSubdir, memberDirOf, names, resolveDataPaths } from "./layout.ts";
+import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "./layout.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;
@@ -74,14 +74,18 @@ export async function adoptEtcdDataDir(
   }
 
   if (hasEtcliteData) {
-    const isListed = log === from.wal || ownDirs.includes(log);
+    // A snapshot that was copied to `snap/db` has no WAL. The one beside it then belongs to etclite.
+    const etcdPaths = [databaseIn(member)];
+    if (await hasEtcdWal(from.wal)) etcdPaths.push(from.wal);
+
+    const isListed = etcdPaths.includes(log) || ownDirs.includes(log);
     const hasSeparateWal = !isListed && (await exists(log));
     if (hasSeparateWal) ownDirs.push(log);
 
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(
       `${member} contains data of both etclite (${ownDirs.join(", ")}) and etcd ` +
-        `(${databaseIn(member)}, ${from.wal}): move away the data that should not be used`,
+        `(${etcdPaths.join(", ")}): move away the data that should not be used`,
     );
   }
   await takeOver(takeover, logger);

@@ -80,7 +80,8 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   }
   if (!(await hasEtcdWal(from.wal))) {
     throw new Error(
-      `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
+      `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory. ` +
+        `If ${databasePath} is a snapshot, restore it into a new directory with \`etcdutl snapshot restore\``,
     );
   }
 
