@@ -173,7 +173,7 @@ shared-log-password-file: ''
 # s3://BUCKET/KEY. (etclite only)
 witness: ''
 
-# CA bundle used to verify the certificate of an https --witness. Default: the public CAs. (etclite only)
+# CA bundle used to verify the certificate of an https --witness. Default: the host's CAs. (etclite only)
 witness-cacert: ''
 
 # Client certificate file for an https --witness. (etclite only)

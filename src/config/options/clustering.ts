@@ -52,7 +52,7 @@ export const clusteringOptions = {
   witnessCacert: text("witness-cacert", {
     default: "",
     isExtension: true,
-    help: "CA bundle used to verify the certificate of an https --witness. Default: the public CAs.",
+    help: "CA bundle used to verify the certificate of an https --witness. Default: the host's CAs.",
   }),
   witnessCert: text("witness-cert", {
     default: "",
