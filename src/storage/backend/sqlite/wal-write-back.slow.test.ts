@@ -274,7 +274,7 @@ describe("paced write-back", { skip }, () => {
     await store.write(history.put("small").memtable());
     assert.equal(writeBack.priority, "low");
     await store.close();
-    assert.equal(writeBack.priority, "equal");
+    assert.equal(writeBack.priority, "high");
   });
 
   it("works where the system call is forbidden", async () => {

@@ -516,10 +516,13 @@ export class SqliteWriter {
     this.#guard(() => this.#walWriteBack?.writeFrames());
   }
 
-  /** Stops pausing for the Raft WAL, so that a shutdown takes no longer than the disk needs. */
+  /**
+   * Checkpoints without pauses and in the largest chunks. With small ones, a shutdown would wait for the
+   * disk's latency once for almost every changed page of a large database.
+   */
   prepareToClose(): void {
     const { writeBack } = this.#options;
-    if (writeBack !== undefined) writeBack.priority = "equal";
+    if (writeBack !== undefined) writeBack.priority = "high";
     this.checkpoint();
   }
 
