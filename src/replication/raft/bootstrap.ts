@@ -147,6 +147,10 @@ export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<Raft
     : await reconcile({ ...options, name: settings.name, onLoss: () => metrics.walLosses.inc() });
 
   try {
+    // The journal outlives a log that was replaced by an earlier copy, or has lost its end. New entries then
+    // reuse the indexes, and must not be taken for the rejected ones.
+    await options.stores.current.corruptionJournal?.dropRejectionsAfter(opened.contents.lastIndex);
+
     let loaded = await load(opened, options);
     const check = fresh ? undefined : await checkData(loaded, options);
 

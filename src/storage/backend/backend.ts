@@ -254,6 +254,11 @@ export interface CorruptionJournal {
   readonly isRefuted?: boolean;
   /** Resolves when the record is durable. */
   append(record: CorruptionRecord): Promise<void>;
+  /**
+   * Durably removes the rejections of entries after `lastIndex`, also from `records`. Call it before the
+   * first `append`.
+   */
+  dropRejectionsAfter(lastIndex: number): Promise<void>;
 }
 
 export interface Backend {

@@ -11,6 +11,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -111,6 +112,36 @@ describe("a member's state", () => {
     for (const part of parts) cpSync(partOf(backup, part), partOf(crashed, part), { recursive: true });
     await assert.rejects(utl("hashkv", crashed), /store\.db-wal is left over/);
     assert.deepEqual(await keysAfterStart(crashed), ["saved"]);
+  });
+
+  it("is that of a cold backup which is unpacked over a corrupt member", limits, async () => {
+    const dataDir = await stoppedMember();
+    const backup = copyOf(dataDir);
+
+    const file = join(partOf(dataDir, "snap"), "etclite", "store", "store.db");
+    {
+      await using etcd = await start(dataDir);
+      await etcd.client.kv.put("corrupt", "intact value");
+    }
+    writeFileSync(file, readFileSync(file, "latin1").replaceAll("intact value", "broken value"), "latin1");
+    {
+      await using etcd = await start(dataDir);
+      const put = { key: new TextEncoder().encode("corrupt"), prev_kv: true };
+      await assert.rejects(etcd.client.kv.txn({ success: [{ request_put: put }] }), /fails its checksum/);
+    }
+
+    // One of these writes gets the index of the rejected one.
+    for (const part of parts) cpSync(partOf(backup, part), partOf(dataDir, part), { recursive: true });
+    const written = Array.from({ length: 10 }, (_, at) => `written ${at}`);
+    {
+      await using etcd = await start(dataDir);
+      for (const key of written) await etcd.client.kv.put(key, "1");
+    }
+
+    // A replay of the entire WAL must not skip it either.
+    rmSync(file);
+    cpSync(join(partOf(backup, "snap"), "etclite", "store", "store.db"), file);
+    assert.deepEqual(await keysAfterStart(dataDir), ["saved", ...written]);
   });
 });
 

@@ -99,10 +99,15 @@ export class DurableStore implements Backend {
     this.#image = image;
     this.#inner = inner;
     this.#delay = delay;
+    const records = [...image.journal];
     this.corruptionJournal = {
-      records: [...image.journal],
+      records,
       isRefuted: image.corruptKeys.size === 0,
       append: async (record) => void image.journal.push(record),
+      async dropRejectionsAfter(lastIndex) {
+        const kept = records.filter((record) => record.event !== "rejected" || record.index <= lastIndex);
+        for (const list of [records, image.journal]) list.splice(0, list.length, ...kept);
+      },
     };
   }
 

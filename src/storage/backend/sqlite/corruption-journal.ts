@@ -5,6 +5,7 @@
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { replaceFile } from "../../../lib/disk.ts";
 import { open } from "../../../lib/runtime/claimed-files.ts";
 import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk.ts";
@@ -13,6 +14,8 @@ import type { CorruptionJournal, CorruptionRecord } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 
 const fileName = "corruption.jsonl";
+
+const lineOf = (record: CorruptionRecord): string => `${JSON.stringify(record)}\n`;
 
 /**
  * Opens the journal in `dir` and reads its records. An incomplete last line, left by a crash, is ignored and
@@ -39,7 +42,7 @@ async function readJournal(dir: string, file: string): Promise<CorruptionJournal
     }
   });
   const write = async (record: CorruptionRecord): Promise<void> => {
-    const line = `${JSON.stringify(record)}\n`;
+    const line = lineOf(record);
     const handle = await open(file, "a", 0o600);
     try {
       await handle.truncate(sizeBytes);
@@ -58,6 +61,15 @@ async function readJournal(dir: string, file: string): Promise<CorruptionJournal
       const written = last.then(() => write(record));
       last = written.catch(() => {});
       return written;
+    },
+    async dropRejectionsAfter(lastIndex) {
+      const kept = records.filter((record) => record.event !== "rejected" || record.index <= lastIndex);
+      if (kept.length === records.length) return;
+
+      const text = kept.map(lineOf).join("");
+      await replaceFile(nodeDisk, dir, fileName, text);
+      sizeBytes = Buffer.byteLength(text);
+      records.splice(0, records.length, ...kept);
     },
   };
 }
