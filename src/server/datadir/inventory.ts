@@ -5,7 +5,7 @@ import { nodeDisk } from "../../lib/runtime/disk.ts";
 import { exists } from "../../lib/runtime/exists.ts";
 import { readState } from "../../lib/runtime/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
-import { hasLeftoverWal } from "../../storage/backend/sqlite/leftover-wal.ts";
+import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/leftover-wal.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
 import { parseSegmentName } from "../../storage/wal/segment-name.ts";
 import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
@@ -58,6 +58,8 @@ export interface Inventory extends DataPaths, WalBinding {
   readonly operations: readonly Operation[];
   /** The complete databases. There are two for a short time after a leader's snapshot has arrived. */
   readonly databases: readonly Database[];
+  /** Set if one of two databases is a copy, and the other is not. No snapshot installation leaves such a pair. */
+  readonly mixedDatabases?: { readonly copy: string; readonly original: string } | undefined;
   readonly hasWal: boolean;
   /** Whether the WAL's directory is inside `member`, so that it cannot be another member's. */
   readonly isWalInside: boolean;
@@ -88,9 +90,8 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
   }
 
   const has = (path: string) => entries.some((entry) => entry.path === path);
-  const complete = databaseNames
-    .map((name) => join(paths.stores, name))
-    .filter((dir) => has(dir) && !has(incompleteMarker(dir)));
+  const present = databaseNames.map((name) => join(paths.stores, name)).filter(has);
+  const complete = present.filter((dir) => !has(incompleteMarker(dir)));
   const [operations, binding, record, databases, etcd, guard] = await Promise.all([
     findOperations(dataDir),
     readBinding(paths),
@@ -110,6 +111,7 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     ...binding,
     entries,
     databases,
+    mixedDatabases: await findMixedDatabases(present, complete),
     etcd,
     guard,
     operations,
@@ -146,6 +148,20 @@ async function describeDatabase(dir: string): Promise<Database> {
   const file = join(dir, databaseFileName);
   const isLeftover = hasFile && (await hasLeftoverWal(file));
   return { dir, bytes, hasFile, leftoverWal: isLeftover ? `${file}-wal` : undefined };
+}
+
+/** A copy that was put back may have the leftover marker of an incomplete database, so it counts even with one. */
+async function findMixedDatabases(
+  present: readonly string[],
+  complete: readonly string[],
+): Promise<Inventory["mixedDatabases"]> {
+  if (present.length < 2) return undefined;
+
+  const origins = await Promise.all(present.map((dir) => originOf(join(dir, databaseFileName))));
+  const copy = present[origins.indexOf("copy")];
+  const original = present[origins.indexOf("original")];
+  const isMixed = copy !== undefined && original !== undefined && complete.includes(original);
+  return isMixed ? { copy, original } : undefined;
 }
 
 async function findGuard(member: string): Promise<Inventory["guard"]> {

@@ -19,6 +19,8 @@ import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
 import { MissingDiskError } from "../../lib/runtime/mounts.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import { databaseNames, incompleteMarker, storesDirOf } from "./layout.ts";
 import { createMemberDir } from "./new-member.ts";
 import { type DataDir, openData } from "./open-data.ts";
 import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
@@ -102,6 +104,42 @@ describe("a data directory", () => {
 
     rmSync(guardPath(copy));
     assert.equal(await openWithWal(copy), true);
+  });
+
+  /** Returns a directory whose database has the second name, as after a leader's snapshot, and a copy of it. */
+  async function afterSnapshot(name: string) {
+    const dir = join(root, name);
+    const data = await open(dir);
+    await data.stores.current.write(new HistoryBuilder().put("key").memtable());
+    await close(data);
+
+    const [copy, original] = databaseNames.map((each) => join(storesDirOf(dir), each)) as [string, string];
+    renameSync(copy, original);
+    cpSync(original, copy, { recursive: true });
+    return { dir, copy, original };
+  }
+
+  for (const hasMarker of [false, true]) {
+    it(`is rejected if a copy lies beside the last database, ${hasMarker ? "with" : "without"} a marker`, async () => {
+      const { dir, copy, original } = await afterSnapshot(`mixed-${hasMarker}`);
+      if (hasMarker) writeFileSync(incompleteMarker(copy), "");
+
+      await assert.rejects(open(dir), /store was copied beside .*store\.2, which this member used last/);
+      assert.deepEqual([existsSync(copy), existsSync(original)], [true, true]);
+
+      rmSync(copy, { recursive: true });
+      await close(await open(dir));
+    });
+  }
+
+  it("starts from a copy beside an incomplete database, and from a copy of both", async () => {
+    const { dir, original } = await afterSnapshot("not-mixed");
+    cpSync(dir, `${dir}-copy`, { recursive: true });
+    await close(await open(`${dir}-copy`));
+
+    writeFileSync(incompleteMarker(original), "");
+    await close(await open(dir));
+    assert.equal(existsSync(original), false);
   });
 
   it("never takes etcd's WAL for its own", async () => {

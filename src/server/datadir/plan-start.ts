@@ -60,6 +60,9 @@ function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
   const unbound = bindingError(found, walUserOf(settings), isForced);
   if (unbound) return refuse(unbound);
 
+  // The start would take the pair for an interrupted snapshot installation, and delete one of them.
+  if (found.mixedDatabases) return refuse(mixedDatabasesError(found.mixedDatabases));
+
   // SQLite would create a new database file there, and discard the files that remain.
   const remains = databases.find(({ hasFile, bytes }) => !hasFile && bytes > 0);
   if (remains) {
@@ -83,6 +86,12 @@ function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
   const reason = "the database and the WAL that these files describe are gone";
   return { action: "set aside", entries: entriesOfKind(found, "WAL", "identity"), reason };
 }
+
+const mixedDatabasesError = ({ copy, original }: { copy: string; original: string }): Error =>
+  new Error(
+    `the database ${copy} was copied beside ${original}, which this member used last. To restore the copy, empty ` +
+      `member/snap and the WAL's directory, and put it back again. To keep the later data, remove ${copy}`,
+  );
 
 const loneGuardError = (path: string): Error =>
   new Error(

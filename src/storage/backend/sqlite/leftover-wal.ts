@@ -7,7 +7,7 @@ import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { openReader, requireDiskSpace } from "./connection.ts";
 import { isCorrupt } from "./failures.ts";
-import { closedStateOf, continuesClosedFile } from "./seal.ts";
+import { closedStateOf, continuesClosedFile, isOtherFile, isSameFile } from "./seal.ts";
 
 /**
  * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
@@ -30,6 +30,20 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
     return !readOnce(openReader(driver, file, 0), (db) => continuesClosedFile(db, file, closedState));
   } catch (error) {
     return isCorrupt(error);
+  }
+}
+
+/** Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown. */
+export async function originOf(file: string): Promise<"original" | "copy" | undefined> {
+  const driver = await sqliteDriver();
+  try {
+    requireDiskSpace(file);
+    return readOnce(openReader(driver, file, 0), (db) => {
+      if (isSameFile(db, file)) return "original";
+      return isOtherFile(db, file) ? "copy" : undefined;
+    });
+  } catch {
+    return undefined;
   }
 }
 

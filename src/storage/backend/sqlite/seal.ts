@@ -129,6 +129,11 @@ export function isOtherFile(db: SqliteDatabase, file: string): boolean {
   return seal !== undefined && seal.fileId !== identify(file).fileId;
 }
 
+/** Whether the seal is intact and was written to this file. */
+export function isSameFile(db: SqliteDatabase, file: string): boolean {
+  return readSeal(db)?.fileId === identify(file).fileId;
+}
+
 /** Identifies the contents of a closed database. Undefined if `db` is not closed. */
 export function closedStateOf(db: SqliteDatabase): number | undefined {
   const seal = readSeal(db);
