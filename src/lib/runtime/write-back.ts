@@ -29,13 +29,21 @@ export interface DirtyRange {
 }
 
 /** Resolves to undefined where the system call cannot be made. */
-export async function loadWriteBack(): Promise<WriteBack | undefined> {
+export async function loadWriteBack(stopFlag?: SharedArrayBuffer): Promise<WriteBack | undefined> {
   if (process.platform !== "linux") return undefined;
 
   const libc = await openLibc({
     sync_file_range: { parameters: ["i32", "u64", "u64", "u32"], result: "i32" },
   }).catch(() => undefined);
-  return libc && new WriteBack(libc.sync_file_range);
+  return libc && new WriteBack(libc.sync_file_range, stopFlag);
+}
+
+/**
+ * Ends the write-back that has `stopFlag`, from any thread and also in the middle of a file. The syncs then write
+ * everything at once, which is faster once nothing else waits for the disk.
+ */
+export function stopWriteBack(stopFlag: SharedArrayBuffer): void {
+  Atomics.store(new Int32Array(stopFlag), 0, 1);
 }
 
 export class WriteBack {
@@ -44,9 +52,11 @@ export class WriteBack {
   waitedMs = 0;
   readonly #syncFileRange: SyncFileRange;
   readonly #pacer = new DiskPacer();
-  readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
+  readonly #stopFlag: Int32Array;
 
-  constructor(syncFileRange: SyncFileRange) {
+  /** @param stopFlag Four bytes, for `stopWriteBack`. */
+  constructor(syncFileRange: SyncFileRange, stopFlag = new SharedArrayBuffer(4)) {
+    this.#stopFlag = new Int32Array(stopFlag);
     this.#syncFileRange = syncFileRange;
   }
 
@@ -68,6 +78,8 @@ export class WriteBack {
     const isMeasurable = !this.fitsOneChunk(dirtyBytes);
     let busyMs = 0;
     for (let at = start; at < end; ) {
+      if (Atomics.load(this.#stopFlag, 0) !== 0) return;
+
       const bytes = this.priority === "high" ? chunkBytesMax : this.#pacer.chunkBytes;
       const startMs = performance.now();
       const result = this.#syncFileRange(fd, at, bytes, writeAndWait);
@@ -78,7 +90,7 @@ export class WriteBack {
       at += bytes;
 
       const pauseMs = this.#pacer.pauseAfter(bytes, tookMs);
-      if (this.priority === "low" && pauseMs > 0) Atomics.wait(this.#sleeper, 0, 0, pauseMs);
+      if (this.priority === "low" && pauseMs > 0) Atomics.wait(this.#stopFlag, 0, 0, pauseMs);
       this.waitedMs += performance.now() - startMs;
     }
     if (isMeasurable) this.#pacer.measured(dirtyBytes, busyMs);

@@ -370,6 +370,8 @@ export interface Backend {
 
   /** May be a few seconds old. */
   sizes(): BackendSizes;
+  /** Lets all writes use the disk's full speed from now on, including the one in progress. Call when a shutdown starts. */
+  stopPacing?(): void;
   /** Waits for pending writes, then closes the backend. */
   close(): Promise<void>;
 }

@@ -60,8 +60,8 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
     case "rebuild":
       writer.rebuild(request.row);
       break;
-    case "prepare to close":
-      writer.prepareToClose();
+    case "checkpoint":
+      writer.checkpoint();
       break;
     case "sync":
       writer.sync();

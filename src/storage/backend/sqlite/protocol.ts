@@ -15,6 +15,8 @@ export interface WorkerStart {
   readonly options: WriterOptions;
   /** Whether to check the entire store first. */
   readonly isSuspect?: boolean;
+  /** @see stopWriteBack */
+  readonly stopFlag?: SharedArrayBuffer;
 }
 
 export type Request =
@@ -32,8 +34,7 @@ export type Request =
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
   /** Rebuilds the row that a CorruptRowError names, if that is possible. */
   | { readonly kind: "rebuild"; readonly row: RowId }
-  /** Checkpoints without pauses. */
-  | { readonly kind: "prepare to close" }
+  | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
 

@@ -11,6 +11,7 @@ import { nodeDisk } from "../../../lib/runtime/disk.ts";
 import { diskReadCount, dropCachedPages } from "../../../lib/runtime/page-cache.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { stopWriteBack } from "../../../lib/runtime/write-back.ts";
 import type {
   Backend,
   BackendPosition,
@@ -113,6 +114,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   await nodeDisk.makeDir(options.dir);
   const file = join(options.dir, fileName);
   const readEpoch = new SharedArrayBuffer(4);
+  const stopFlag = new SharedArrayBuffer(4);
   const journal = await openCorruptionJournal(options.dir);
   const isSuspect = storedAlarm(journal.records) !== undefined;
   const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
@@ -130,6 +132,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     {
       file,
       isSuspect,
+      stopFlag,
       driver: options.driver,
       options: {
         pageSize,
@@ -153,7 +156,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       let db: SqliteDatabase | undefined;
       try {
         db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
-        return new SqliteBackend(file, db, client, { ...options, readEpoch }, checked);
+        return new SqliteBackend(file, db, client, { ...options, readEpoch, stopFlag }, checked);
       } catch (error) {
         db?.close();
         // The writer has just read the same pages.
@@ -166,11 +169,18 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   }
 }
 
+/** The memory that the main thread shares with the writer. */
+interface WriterMemory {
+  readonly readEpoch?: SharedArrayBuffer;
+  readonly stopFlag?: SharedArrayBuffer;
+}
+
 export class SqliteBackend implements Backend {
   readonly name = "sqlite";
   readonly file: string;
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
+  readonly #stopFlag: SharedArrayBuffer | undefined;
   readonly #horizon: Horizon;
   readonly #values: ValueReader;
   readonly #points: PointReader;
@@ -208,10 +218,11 @@ export class SqliteBackend implements Backend {
     file: string,
     db: SqliteDatabase,
     client: WriterClient,
-    options: Partial<SqliteBackendOptions> & { readonly readEpoch?: SharedArrayBuffer } = {},
+    options: Partial<SqliteBackendOptions> & WriterMemory = {},
     journal?: CorruptionJournal,
   ) {
     this.#isBulkLoad = options.isBulkLoad ?? false;
+    this.#stopFlag = options.stopFlag;
     this.#logger = options.logger;
     this.corruptionJournal = journal;
     this.#keys = new KnownKeys(options.missesBeforeFilter);
@@ -484,9 +495,14 @@ export class SqliteBackend implements Backend {
     return this.#client.status.sizes;
   }
 
+  stopPacing(): void {
+    if (this.#stopFlag) stopWriteBack(this.#stopFlag);
+  }
+
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    this.stopPacing();
     this.#values.close();
     this.#transaction.end();
     await this.#background.catch(() => undefined);
@@ -496,7 +512,7 @@ export class SqliteBackend implements Backend {
   }
 
   async #closeConnections(): Promise<void> {
-    const reply = await this.#request({ kind: "prepare to close" }).catch(() => undefined);
+    const reply = await this.#request({ kind: "checkpoint" }).catch(() => undefined);
     if (reply !== undefined && (statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       this.#db.close();
       await this.#client.close();

@@ -19,7 +19,12 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Revision } from "../../../lib/ids.ts";
 import { DirClaim } from "../../../lib/runtime/dir-claim.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
-import { loadWriteBack, type SyncFileRange, WriteBack } from "../../../lib/runtime/write-back.ts";
+import {
+  loadWriteBack,
+  type SyncFileRange,
+  stopWriteBack,
+  WriteBack,
+} from "../../../lib/runtime/write-back.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
@@ -246,7 +251,7 @@ describe("paced write-back", { skip }, () => {
     await store.close();
   });
 
-  it("has a higher priority while the store or a compaction is behind, and when it closes", async () => {
+  it("has a higher priority while the store or a compaction is behind", async () => {
     const writeBack = new WriteBack(() => 0);
     const options = { sync: true, writeBack, backlogBytes: 1e6 };
     const store = await openLocally(mkdtempSync(join(root, "store-")), options);
@@ -274,7 +279,27 @@ describe("paced write-back", { skip }, () => {
     await store.write(history.put("small").memtable());
     assert.equal(writeBack.priority, "low");
     await store.close();
-    assert.equal(writeBack.priority, "high");
+  });
+
+  it("can be stopped in the middle of a checkpoint, which still completes", async () => {
+    const dir = mkdtempSync(join(root, "store-"));
+    const stopFlag = new SharedArrayBuffer(4);
+    let databaseChunks = 0;
+    const syncFileRange: SyncFileRange = (fd, _offset, _bytes, flags) => {
+      const isDatabase = fstatSync(fd).ino === statSync(join(dir, fileName)).ino;
+      if (flags === 0 || !isDatabase) return 0;
+
+      databaseChunks++;
+      stopWriteBack(stopFlag);
+      return 0;
+    };
+    const store = await openLocally(dir, { sync: true, writeBack: new WriteBack(syncFileRange, stopFlag) });
+    await writeAndCheckpoint(store);
+
+    assert.equal(databaseChunks, 1);
+    assert.equal(statSync(`${store.file}-wal`).size, 0);
+    await store.close();
+    await assertComplete(dir);
   });
 
   it("works where the system call is forbidden", async () => {

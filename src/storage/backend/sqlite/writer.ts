@@ -516,16 +516,6 @@ export class SqliteWriter {
     this.#guard(() => this.#walWriteBack?.writeFrames());
   }
 
-  /**
-   * Checkpoints without pauses and in the largest chunks. With small ones, a shutdown would wait for the
-   * disk's latency once for almost every changed page of a large database.
-   */
-  prepareToClose(): void {
-    const { writeBack } = this.#options;
-    if (writeBack !== undefined) writeBack.priority = "high";
-    this.checkpoint();
-  }
-
   /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
   syncSome(): void {
     if (this.#bulkLoad === undefined) this.sync();
