@@ -302,6 +302,18 @@ describe("paced write-back", { skip }, () => {
     await assertComplete(dir);
   });
 
+  it("only commits if it can open none of the files", async () => {
+    const file = join(root, "missing", fileName);
+    const wal = new WalWriteBack(await sqliteDriver(), file, pageBytes, new WriteBack(() => 0));
+    wal.writeFrames();
+    assert.equal(wal.isLarge, false);
+
+    const called: string[] = [];
+    const step = (name: string) => () => void called.push(name);
+    wal.copyPages({ commit: step("commit"), copy: step("copy"), syncDatabase: step("sync") });
+    assert.deepEqual(called, ["commit"]);
+  });
+
   it("works where the system call is forbidden", async () => {
     const dir = mkdtempSync(join(root, "store-"));
     const store = await openLocally(dir, { sync: true, writeBack: new WriteBack(() => -1) });

@@ -1,12 +1,13 @@
 /**
  * Writes the -wal file, and a checkpoint's pages, to the disk in paced chunks before SQLite syncs them.
  * See "Pacing" in ../DESIGN.md.
+ * Where a file cannot be opened, as in a process without a free descriptor, the syncs write everything at once.
  * @see https://sqlite.org/walformat.html, "The WAL-Index Header"
  */
 
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
 import { claimOf } from "../../../lib/runtime/dir-claim.ts";
-import type { SqliteDriver } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
 import type { WriteBack } from "../../../lib/runtime/write-back.ts";
 
 /**
@@ -62,7 +63,9 @@ export class WalWriteBack {
     if (this.#writeBack.fitsOneChunk(dirtyBytes)) return;
 
     const end = walHeaderBytes + frames * this.#frameBytes;
-    const descriptor = openSync(`${this.#file}-wal`, "r+");
+    const descriptor = tryOpen(`${this.#file}-wal`);
+    if (descriptor === undefined) return;
+
     try {
       this.#writeBack.write(descriptor, { start: end - dirtyBytes, end, dirtyBytes });
     } finally {
@@ -82,14 +85,19 @@ export class WalWriteBack {
    *
    * A reader stays behind that commit until the database is synced. SQLite therefore copies the pages without
    * syncing them, and no connection of any process can reset or delete the -wal file meanwhile.
+   * Call it only if `isLarge`.
    * @throws DirReplacedError, or the errors of `steps`. The -wal file then still counts as not copied.
    */
   copyPages(steps: CheckpointSteps): void {
     // Writing the frames may have taken seconds, and a reader creates files beside the database that it opens.
     claimOf(this.#file)?.checkBlocking();
-    const reader = this.#driver.open(this.#file, { readOnly: true });
+    const reader = this.#startReader();
+    if (reader === undefined) {
+      steps.commit();
+      return;
+    }
+
     try {
-      reader.exec("PRAGMA busy_timeout = 10000; BEGIN; SELECT count(*) FROM state");
       steps.commit();
       steps.copy();
       this.#syncOrForget(steps);
@@ -103,6 +111,18 @@ export class WalWriteBack {
     if (this.#index !== undefined) closeSync(this.#index);
   }
 
+  #startReader(): SqliteDatabase | undefined {
+    let reader: SqliteDatabase | undefined;
+    try {
+      reader = this.#driver.open(this.#file, { readOnly: true });
+      reader.exec("PRAGMA busy_timeout = 10000; BEGIN; SELECT count(*) FROM state");
+      return reader;
+    } catch {
+      reader?.close();
+      return undefined;
+    }
+  }
+
   /**
    * After a failed sync, the kernel takes the lost pages for clean, and the next sync succeeds. A later
    * checkpoint, such as the one of a close, would delete their only copy unless it copies them again.
@@ -111,19 +131,27 @@ export class WalWriteBack {
     try {
       steps.syncDatabase();
     } catch (error) {
-      writeSync(this.#openIndex(), new Uint8Array(4), 0, 4, copiedFramesOffset);
+      // `isLarge` has opened the file.
+      writeSync(this.#index!, new Uint8Array(4), 0, 4, copiedFramesOffset);
       throw error;
     }
   }
 
+  /** Returns 0 if the -shm file cannot be opened. */
   #frameCount(): number {
+    this.#index ??= tryOpen(`${this.#file}-shm`);
+    if (this.#index === undefined) return 0;
+
     const count = new Uint32Array(1);
-    readSync(this.#openIndex(), count, 0, count.byteLength, frameCountOffset);
+    readSync(this.#index, count, 0, count.byteLength, frameCountOffset);
     return count[0]!;
   }
+}
 
-  #openIndex(): number {
-    this.#index ??= openSync(`${this.#file}-shm`, "r+");
-    return this.#index;
+function tryOpen(path: string): number | undefined {
+  try {
+    return openSync(path, "r+");
+  } catch {
+    return undefined;
   }
 }
