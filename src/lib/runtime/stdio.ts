@@ -3,7 +3,7 @@
  * commands of a script. The runtimes' streams, such as `process.stdout`, make a pipe or socket non-blocking
  * for all of those on first access, and read more input than was requested.
  */
-import { closeSync, read, writeSync } from "node:fs";
+import { closeSync, constants, openSync, read, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
 
@@ -93,8 +93,21 @@ function readOnce(buffer: Buffer): Promise<number> {
  */
 export function exitProcess(status: number): never {
   // This listener runs last, so the others can still write.
-  process.once("exit", () => {
-    for (const fd of [0, 1, 2]) if (isatty(fd)) closeSync(fd);
-  });
+  process.once("exit", closeTerminals);
   process.exit(status);
+}
+
+function closeTerminals(): void {
+  const terminals = [0, 1, 2].filter((fd) => isatty(fd));
+  if (terminals.length === 0) return;
+
+  // Once a terminal has no descriptor left, its owner hangs up, and SIGHUP would replace the exit status.
+  try {
+    openSync("/dev/tty", constants.O_RDONLY | constants.O_NONBLOCK);
+  } catch (error) {
+    const hasControllingTerminal = (error as NodeJS.ErrnoException).code !== "ENXIO";
+    if (hasControllingTerminal) return;
+  }
+
+  for (const fd of terminals) closeSync(fd);
 }

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { repository } from "../../framework/paths.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { sourceCommand, startFromSource } from "../../framework/source-server.ts";
 
@@ -13,6 +14,8 @@ const needsBun = { skip: !("bun" in process.versions) && "Node and Deno reset th
 const isNode = !("bun" in process.versions || "deno" in process.versions);
 const needsReadCalls = { skip: isNode && "Node reads ahead" };
 const needsScript = { skip: (isNode || !existsSync("/usr/bin/script")) && "needs script(1), and not Node" };
+const hasBunAndScript = "bun" in process.versions && existsSync("/usr/bin/script");
+const needsBunAndScript = { skip: !hasBunAndScript && "needs script(1) and Bun" };
 const nonBlockingFlag = 0o4000;
 
 describe("a tool in a shell script", needsLinux, () => {
@@ -81,6 +84,13 @@ describe("a tool in a shell script", needsLinux, () => {
         tool,
       );
     }
+  });
+
+  it("keeps its terminal open until it has exited", needsBunAndScript, () => {
+    const fixture = join(repository, "src/lib/runtime/testing/list-descriptors-at-exit.ts");
+    writeFileSync(join(dir, "session"), `exec '${process.execPath}' '${fixture}' open-files`);
+    const output = shell("mkfifo keys; script -qc 'sh session' /dev/null <>keys; rm keys; cat open-files");
+    assert.match(output, /^\/dev\/tty$/m);
   });
 
   it("ignores the variable of Node's cluster module, or on Deno names it", async () => {
