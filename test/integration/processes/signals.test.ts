@@ -35,7 +35,8 @@ it("a server does not report an error during shutdown as a failed start", {
   await member.ready();
 
   renameSync(join(member.dataDir, "member"), join(member.dataDir, "old"));
-  assert.equal(await member.stop(), 1);
+  member.signal("SIGTERM");
+  assert.equal(await member.exited, 1);
   assert.match(member.log(), /"fatal error; stopping the server".*was moved, deleted or replaced/);
   assert.doesNotMatch(member.log(), /failed to start etcd/);
 });
