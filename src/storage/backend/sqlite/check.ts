@@ -36,7 +36,7 @@ import {
   type MilestoneColumns,
   tableOf,
 } from "./schema.ts";
-import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
+import { isCopy, sealBucket, sealedOrigin, sealProblems } from "./seal.ts";
 import { readState, type State } from "./state.ts";
 import { intactKeyRow, intactLogRow, intactMilestone, keyName } from "./verify-row.ts";
 
@@ -160,7 +160,7 @@ async function errorTypeIfCopied(
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
-    return isOtherFile(db, file) ? BackendCopyError : BackendCorruptError;
+    return sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError;
   } catch (error) {
     // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
     // -wal file).

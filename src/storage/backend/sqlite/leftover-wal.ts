@@ -7,7 +7,7 @@ import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
 import { openReader, requireDiskSpace } from "./connection.ts";
 import { isCorrupt } from "./failures.ts";
-import { closedStateOf, continuesClosedFile, isOtherFile, isSameFile } from "./seal.ts";
+import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "./seal.ts";
 
 /**
  * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
@@ -34,14 +34,11 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
 }
 
 /** Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown. */
-export async function originOf(file: string): Promise<"original" | "copy" | undefined> {
+export async function originOf(file: string): Promise<FileOrigin | undefined> {
   const driver = await sqliteDriver();
   try {
     requireDiskSpace(file);
-    return readOnce(openReader(driver, file, 0), (db) => {
-      if (isSameFile(db, file)) return "original";
-      return isOtherFile(db, file) ? "copy" : undefined;
-    });
+    return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
   } catch {
     return undefined;
   }

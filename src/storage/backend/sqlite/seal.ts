@@ -120,18 +120,17 @@ export function isCopy(db: SqliteDatabase, file: string, walBytes: number | unde
   return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
 }
 
-/**
- * Whether the seal is intact and was written to a different file. False if this file was only modified in
- * place.
- */
-export function isOtherFile(db: SqliteDatabase, file: string): boolean {
-  const seal = readSeal(db);
-  return seal !== undefined && seal.fileId !== identify(file).fileId;
-}
+export type FileOrigin = "original" | "copy";
 
-/** Whether the seal is intact and was written to this file. */
-export function isSameFile(db: SqliteDatabase, file: string): boolean {
-  return readSeal(db)?.fileId === identify(file).fileId;
+/**
+ * Whether the seal was written to this file, which may have been modified in place since, or to a different
+ * one. Undefined without an intact seal.
+ */
+export function sealedOrigin(db: SqliteDatabase, file: string): FileOrigin | undefined {
+  const seal = readSeal(db);
+  if (seal === undefined) return undefined;
+
+  return seal.fileId === identify(file).fileId ? "original" : "copy";
 }
 
 /** Identifies the contents of a closed database. Undefined if `db` is not closed. */
