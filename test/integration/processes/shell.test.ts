@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { repository } from "../../framework/paths.ts";
+import { fileURLToPath } from "node:url";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { sourceCommand, startFromSource } from "../../framework/source-server.ts";
 
@@ -87,7 +87,9 @@ describe("a tool in a shell script", needsLinux, () => {
   });
 
   it("keeps its terminal open until it has exited", needsBunAndScript, () => {
-    const fixture = join(repository, "src/lib/runtime/testing/list-descriptors-at-exit.ts");
+    const fixture = fileURLToPath(
+      new URL("../../../src/lib/runtime/testing/list-descriptors-at-exit.ts", import.meta.url),
+    );
     writeFileSync(join(dir, "session"), `exec '${process.execPath}' '${fixture}' open-files`);
     const output = shell("mkfifo keys; script -qc 'sh session' /dev/null <>keys; rm keys; cat open-files");
     assert.match(output, /^\/dev\/tty$/m);
