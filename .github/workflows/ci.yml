@@ -77,4 +77,4 @@ jobs:
       - run: npm run suite -- compiled
         shell: bash # PowerShell removes the `--`
       - if: runner.os == 'macOS'
-        run: npx bun test ./src/lib/runtime/drive-cache.slow.test.ts
+        run: npx bun test ./src/lib/runtime/disk/drive-cache.slow.test.ts

@@ -3,7 +3,7 @@ import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, writeFile
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../lib/runtime/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { DirectoryTarget, linkOrRename } from "./directory-target.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
 import { readAll } from "./target.ts";

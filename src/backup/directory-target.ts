@@ -2,10 +2,10 @@
 import { lstatSync } from "node:fs";
 import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { nodeDisk } from "../lib/runtime/disk.ts";
-import { existingDir } from "../lib/runtime/exists.ts";
-import { requireDisks } from "../lib/runtime/mounts.ts";
-import { NewFile } from "../lib/runtime/new-file.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { NewFile } from "../lib/runtime/disk/new-file.ts";
+import { existingDir } from "../lib/runtime/files/exists.ts";
+import { requireDisks } from "../lib/runtime/files/mounts.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { type OpenDir, openDirNoFollow, openNoFollow, unpinned, withoutPins } from "./no-follow.ts";
 import { sortedNames } from "./sorted-names.ts";

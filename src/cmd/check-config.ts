@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import type { Notice } from "../config/config.ts";
 import { type ConfigSources, loadConfig } from "../config/load.ts";
-import { defaultHost } from "../lib/runtime/default-host.ts";
+import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import type { CommandOutput } from "./flags/command.ts";
 
 const help = `Check a server configuration without starting a server.

@@ -7,7 +7,7 @@ import { redactValue } from "../config/redact.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { SystemMemory } from "../lib/runtime/system-memory.ts";
+import type { SystemMemory } from "../lib/runtime/memory/system-memory.ts";
 import { etcdVersion } from "../lib/versions.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "./version.ts";

@@ -16,7 +16,7 @@ import type { Config } from "../config/config.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import { anonymousBytes } from "../lib/runtime/memory-pressure.ts";
+import { anonymousBytes } from "../lib/runtime/memory/memory-pressure.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { requestTimeoutMs } from "../replication/log.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";

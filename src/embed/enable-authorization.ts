@@ -13,8 +13,8 @@ import { dirname } from "node:path";
 import { type Config, ConfigError } from "../config/config.ts";
 import { writeTextFile } from "../lib/disk.ts";
 import type { Logger } from "../lib/logger.ts";
-import { describeAccessError } from "../lib/runtime/access-error.ts";
-import { nodeDisk } from "../lib/runtime/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { describeAccessError } from "../lib/runtime/files/access-error.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import {
   type EnablingServer,

@@ -6,9 +6,9 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { disableJit } from "../lib/runtime/jit.ts";
-import { collectUnderPressure, processMemory } from "../lib/runtime/memory-pressure.ts";
-import { MemoryReclaimer } from "../lib/runtime/memory-reclaimer.ts";
+import { disableJit } from "../lib/runtime/memory/jit.ts";
+import { collectUnderPressure, processMemory } from "../lib/runtime/memory/memory-pressure.ts";
+import { MemoryReclaimer } from "../lib/runtime/memory/memory-reclaimer.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { probePorts } from "./listen.ts";
 import type { RunningMember } from "./member.ts";

@@ -2,7 +2,7 @@
 
 import type { Config } from "../config/config.ts";
 import { type MemoryBudget, memoryBudget } from "../config/memory-budget.ts";
-import { systemMemory } from "../lib/runtime/system-memory.ts";
+import { systemMemory } from "../lib/runtime/memory/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 

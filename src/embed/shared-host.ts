@@ -6,7 +6,7 @@ import type { Config } from "../config/config.ts";
 import type { ClusterId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { nodeDisk } from "../lib/runtime/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";

@@ -4,7 +4,7 @@ import type { BackupTarget } from "../backup/target.ts";
 import type { BackupDependencies } from "../backup/writer/dependencies.ts";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
-import { nodeDisk } from "../lib/runtime/disk.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { inSync, readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
 import { names, storesDirOf } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";

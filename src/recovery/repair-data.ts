@@ -1,7 +1,7 @@
 /** The "repair" step, on a real data directory. Loaded only when a member heals itself. */
 import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
-import { DirInUseError } from "../lib/runtime/dir-lock.ts";
+import { DirInUseError } from "../lib/runtime/files/dir-lock.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import type { MemberDirs } from "../server/datadir/layout.ts";

@@ -5,8 +5,8 @@
 import { basename, dirname, join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
-import { nodeDisk } from "../lib/runtime/disk.ts";
-import { readState } from "../lib/runtime/read-state.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { readState } from "../lib/runtime/files/read-state.ts";
 import { encodeState } from "../lib/state-file.ts";
 
 export interface KnownMember {

@@ -4,7 +4,7 @@ import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { confirmRead } from "../lib/runtime/confirm-read.ts";
+import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
 import type { Steps } from "../lib/steps.ts";
 import type { Backend } from "../storage/backend/backend.ts";
 import { AuthState, authBuckets } from "./auth/auth-state.ts";

@@ -56,7 +56,7 @@ const messageComparison = new RegExp(
 const textClassifiers: readonly string[] = [
   // Errors of SQLite.
   "src/storage/backend/sqlite/failures.ts",
-  "src/lib/runtime/dir-lock.ts",
+  "src/lib/runtime/files/dir-lock.ts",
   // Errors of OpenSSL and of the runtimes' sockets.
   "src/client/http2/connection.ts",
   "src/client/http2/dial.ts",
@@ -73,7 +73,7 @@ const textClassifiers: readonly string[] = [
 
 /** Files that use the runtime's standard streams where a descriptor is not enough. */
 const terminalUsers: readonly string[] = [
-  "src/lib/runtime/stdio.ts",
+  "src/lib/runtime/process/stdio.ts",
   "src/cmd/etcdctl/io.ts",
   "src/cmd/dev/terminal.ts",
 ];
@@ -109,7 +109,7 @@ const bans: readonly Ban[] = [
   },
   {
     pattern: /\bprocess\.std(?:in|out|err)\b/,
-    reason: "the stream can make a shared pipe non-blocking; use lib/runtime/stdio.ts and isatty",
+    reason: "the stream can make a shared pipe non-blocking; use lib/runtime/process/stdio.ts and isatty",
     where: (source) => product(source) && !terminalUsers.includes(source.path),
     in: "code",
   },
@@ -142,7 +142,8 @@ const bans: readonly Ban[] = [
   {
     pattern:
       /^import \{[^}]*\b(?:appendFile|open|rename|rm|truncate|unlink|writeFile)\b[^}]*\} from "node:fs\/promises"/m,
-    reason: "change a data directory through lib/runtime/claimed-files.ts, which notices if it was replaced",
+    reason:
+      "change a data directory through lib/runtime/files/claimed-files.ts, which notices if it was replaced",
     where: (source) => product(source) && source.path.startsWith("src/server/datadir/"),
     in: "code and strings",
   },
@@ -174,7 +175,7 @@ const bans: readonly Ban[] = [
   },
   {
     pattern: /\bf(?:data)?syncSync\b/,
-    reason: "on macOS, this does not flush the drive's cache; use lib/runtime/drive-cache.ts",
+    reason: "on macOS, this does not flush the drive's cache; use lib/runtime/disk/drive-cache.ts",
     where: productOutsideRuntime,
     in: "code",
   },

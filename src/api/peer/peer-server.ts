@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { openFilesMax } from "../../lib/runtime/process-stats.ts";
+import { openFilesMax } from "../../lib/runtime/process/process-stats.ts";
 import {
   Admission,
   type AdmissionLimits,

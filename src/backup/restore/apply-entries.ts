@@ -5,8 +5,8 @@
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
-import { collectNow } from "../../lib/runtime/release-memory.ts";
+import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
+import { collectNow } from "../../lib/runtime/memory/release-memory.ts";
 import { InvalidEntryError, type Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { textOf } from "../../state/requests/describe.ts";

@@ -2,7 +2,7 @@
 
 import { appendFile, rm } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { Copy } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";

@@ -6,7 +6,7 @@ import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { writeTextFile } from "../../lib/disk.ts";
 import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
 import { Replay } from "../../replication/raft/replay.ts";

@@ -4,8 +4,8 @@
  */
 import { constants } from "node:os";
 import { isatty } from "node:tty";
-import { fatalSignals } from "../../lib/runtime/fatal-signals.ts";
-import { type Child, startChild } from "../../lib/runtime/start-child.ts";
+import { fatalSignals } from "../../lib/runtime/process/fatal-signals.ts";
+import { type Child, startChild } from "../../lib/runtime/process/start-child.ts";
 
 /** A command that could not be started. */
 export class CommandError extends Error {

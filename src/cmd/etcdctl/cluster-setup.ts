@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
-import { diskForOwner } from "../../lib/runtime/dir-owner.ts";
+import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { decodeState, encodeState } from "../../lib/state-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { type HostConfig, knownMembers, listOf } from "./host-config.ts";

@@ -3,8 +3,8 @@
 import { existsSync } from "node:fs";
 import { chmod, chown, open, readFile, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { syncHandle } from "../../lib/runtime/drive-cache.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
 
 export interface NewFile {
   readonly name: string;

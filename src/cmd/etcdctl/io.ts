@@ -2,8 +2,8 @@
 
 import { isatty } from "node:tty";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import { cleanUpAtEnd } from "../../lib/runtime/fatal-signals.ts";
-import { readInput, writeAll } from "../../lib/runtime/stdio.ts";
+import { cleanUpAtEnd } from "../../lib/runtime/process/fatal-signals.ts";
+import { readInput, writeAll } from "../../lib/runtime/process/stdio.ts";
 import { withoutSecrets } from "../../lib/without-secrets.ts";
 import { Exit, ExitCode } from "./exit.ts";
 import { bytesOf, wordOf } from "./words.ts";

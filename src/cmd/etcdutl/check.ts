@@ -4,7 +4,7 @@ import { isatty } from "node:tty";
 import type { Config } from "../../config/config.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
-import { DirInUseError } from "../../lib/runtime/dir-lock.ts";
+import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { type DirReport, inspectDir } from "../../server/datadir/inspect.ts";
 import { takeInventory } from "../../server/datadir/inventory.ts";
 import { lockStopped } from "../../server/datadir/open-stopped.ts";

@@ -3,7 +3,7 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import { openStopped, storeOf } from "../../server/datadir/open-stopped.ts";
 import { valueFileOf } from "../../storage/backend/sqlite/value-file.ts";
 import type { CommandCall } from "../flags/command.ts";

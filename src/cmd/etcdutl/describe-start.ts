@@ -7,7 +7,7 @@ import type { Config } from "../../config/config.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { compareAtStart } from "../../recovery/ask-backup.ts";
 import { decide } from "../../recovery/decide.ts";

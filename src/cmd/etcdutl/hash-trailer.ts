@@ -6,7 +6,7 @@
 import { createHash } from "node:crypto";
 import { ageMagic } from "../../backup/keys.ts";
 import type { Disk } from "../../lib/disk.ts";
-import { confirmRead } from "../../lib/runtime/confirm-read.ts";
+import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
 import { guardTitle } from "../../server/datadir/etcd-guard-file.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 

@@ -5,7 +5,7 @@
 
 import { stat } from "node:fs/promises";
 import { silentLogger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish } from "../../lib/steps.ts";
 import { textTable } from "../../lib/text-table.ts";

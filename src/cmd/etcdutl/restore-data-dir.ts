@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared/snapshots.ts";

@@ -1,7 +1,7 @@
 /** `etcdutl snapshot status`: prints a summary of a database file. */
 
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { textTable } from "../../lib/text-table.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";

@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { lockDir } from "../../lib/runtime/dir-lock.ts";
+import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { createWal } from "../../server/datadir/create-wal.ts";
 import { createEtcdDir } from "../../server/datadir/testing/etcd-dir.ts";
 import { openBackend } from "../../storage/backend/open.ts";

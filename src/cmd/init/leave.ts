@@ -9,7 +9,7 @@ import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { ClusterStateResponse } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { hasMember } from "../../server/known-members.ts";
 import { trustRecordOf } from "../../server/trust/trust-record.ts";
 import { carriedFiles, tokenRecordName } from "../etcdctl/cluster-setup.ts";

@@ -8,7 +8,7 @@ import { PeerServer } from "../../api/peer/peer-server.ts";
 import { parseInitialCluster } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { policyOf } from "../../recovery/policy.ts";
 import { requestTimeoutMs } from "../../replication/log.ts";

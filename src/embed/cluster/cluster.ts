@@ -15,7 +15,7 @@ import { ConfigError } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import type { KeyAndValue } from "../../console/key-file.ts";
 import { quorumOf } from "../../lib/quorum.ts";
-import { FreePorts } from "../../lib/runtime/free-ports.ts";
+import { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
 import type { RunningMember } from "../member.ts";

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
-import type { FreePorts } from "../../lib/runtime/free-ports.ts";
+import type { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
 
 export interface Layout {

@@ -12,8 +12,8 @@ export const isMainThread = (): boolean => workerThreads().isMainThread;
 /** The entry points of the workers, relative to src/. The builds bundle each one under that path. */
 export const workerPaths = [
   "backup/sorted-names-worker.ts",
-  "lib/runtime/full-sync-worker.ts",
-  "lib/runtime/password-worker.ts",
+  "lib/runtime/disk/full-sync-worker.ts",
+  "lib/runtime/passwords/password-worker.ts",
   "storage/backend/sqlite/worker.ts",
 ] as const;
 type WorkerPath = (typeof workerPaths)[number];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { PasswordThread, PasswordWork } from "../../lib/runtime/password-thread.ts";
+import type { PasswordThread, PasswordWork } from "../../lib/runtime/passwords/password-thread.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { PasswordQueue } from "./password-queue.ts";

@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { databaseBytes } from "../../storage/bbolt/testing/random-database.ts";

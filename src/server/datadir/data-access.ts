@@ -1,8 +1,8 @@
 /** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
 import { access, constants, stat } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
-import { describeAccessError } from "../../lib/runtime/access-error.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
 
 /** Owner-only access, as in etcd. */
 const dirMode = 0o700;

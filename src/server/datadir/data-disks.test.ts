@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { preallocate } from "../../lib/runtime/preallocate.ts";
+import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
 import { dataDisksOf } from "./data-disks.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-disks-"));

@@ -7,8 +7,8 @@
 import { stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { writeFile } from "../../lib/disk.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 
 /** The first line of the guard file, by which a copy of it is recognized. */
 export const guardTitle = "This is an etclite data directory. etcd cannot use it.";

@@ -6,7 +6,7 @@ import { after, describe, it } from "node:test";
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type LeaseId, newWitnessId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { bootstrapEntries, initialMembers } from "../../replication/initial-members.ts";
 import { checkpointRequest } from "../../state/requests/lease/lease-checkpoint.ts";

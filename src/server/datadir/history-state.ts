@@ -5,11 +5,11 @@
 
 import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
-import { rm } from "../../lib/runtime/claimed-files.ts";
-import { diskForOwner } from "../../lib/runtime/dir-owner.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { rm } from "../../lib/runtime/files/claimed-files.ts";
+import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
+import { readState } from "../../lib/runtime/files/read-state.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
-import { readState } from "../../lib/runtime/read-state.ts";
 import { encodeState } from "../../lib/state-file.ts";
 import type { RevisionBump } from "../../replication/raft/revision-bump.ts";
 import { names } from "./layout.ts";

@@ -9,7 +9,7 @@ import { encodeKeyValue } from "../../codec/key-value.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { attributesRequest, encodeV2Request } from "../../codec/testing/v2-request.ts";
 import { type MemberId, noLease, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { memberFromJson } from "../../state/membership/member.ts";
 import { membersToV2Store } from "../../state/membership/v2-store.ts";

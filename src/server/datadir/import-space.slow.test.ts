@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";

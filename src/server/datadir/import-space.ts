@@ -6,8 +6,8 @@
 import { decodeKeyValue } from "../../codec/key-value.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noLease } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { existingDir } from "../../lib/runtime/exists.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { existingDir } from "../../lib/runtime/files/exists.ts";
 import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { estimateStoredKey } from "../../storage/backend/sqlite/long-keys.ts";

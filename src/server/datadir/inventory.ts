@@ -1,9 +1,9 @@
 /** Finds out what a data directory contains, without changing it. The server and the offline tools decide from the result. */
 import { readdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
-import { readState } from "../../lib/runtime/read-state.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
+import { readState } from "../../lib/runtime/files/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
 import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/leftover-wal.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";

@@ -11,8 +11,8 @@
 import { lstat, readdir, stat } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { lockFileName } from "../../lib/runtime/dir-lock.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { lockFileName } from "../../lib/runtime/files/dir-lock.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import { hasSegmentMagic, segmentHeaderBytes } from "../../storage/wal/format.ts";
 import { brokenSuffix, parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
 import { readHead, snapDirIn, walDirIn } from "./etcd-guard-file.ts";

@@ -2,8 +2,8 @@
 
 import { join } from "node:path";
 import { missingWalError } from "../../lib/lost-data-error.ts";
-import { DirInUseError, type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { DirInUseError, type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { isEtcdMember } from "./etcd-guard-file.ts";

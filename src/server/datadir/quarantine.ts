@@ -2,10 +2,10 @@
 
 import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { rm } from "../../lib/runtime/claimed-files.ts";
-import { lockDir } from "../../lib/runtime/dir-lock.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { rm } from "../../lib/runtime/files/claimed-files.ts";
+import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";

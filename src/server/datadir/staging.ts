@@ -11,11 +11,11 @@
 import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
-import { rm } from "../../lib/runtime/claimed-files.ts";
-import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/dir-lock.ts";
-import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/dir-owner.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { exists } from "../../lib/runtime/exists.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { rm } from "../../lib/runtime/files/claimed-files.ts";
+import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/files/dir-lock.ts";
+import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/files/dir-owner.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
 import { databaseIn, snapDirIn, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { findOperations, takeInventory } from "./inventory.ts";

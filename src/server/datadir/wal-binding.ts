@@ -13,11 +13,11 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { writeTextFile } from "../../lib/disk.ts";
 import { crc32 } from "../../lib/runtime/crc32.ts";
-import { DirClaim } from "../../lib/runtime/dir-claim.ts";
-import { type DirLock, lockDir } from "../../lib/runtime/dir-lock.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { resolveLinks } from "../../lib/runtime/mounts.ts";
-import { readState } from "../../lib/runtime/read-state.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { DirClaim } from "../../lib/runtime/files/dir-claim.ts";
+import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
+import { resolveLinks } from "../../lib/runtime/files/mounts.ts";
+import { readState } from "../../lib/runtime/files/read-state.ts";
 import { type DataPaths, type MemberDirs, memberDirOf, names } from "./layout.ts";
 
 export interface WalBinding {

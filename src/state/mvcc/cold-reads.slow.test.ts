@@ -7,7 +7,7 @@ import { after, before, describe, it } from "node:test";
 import { CompareResult, type RangeRequest, SortOrder, SortTarget } from "../../codec/kv.ts";
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import { IterationBudget } from "../../lib/iteration-budget.ts";
-import type { SqliteDriver, SqliteStatement } from "../../lib/runtime/sqlite.ts";
+import type { SqliteDriver, SqliteStatement } from "../../lib/runtime/sqlite/sqlite.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";

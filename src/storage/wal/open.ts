@@ -3,8 +3,8 @@
 import { sameBytes } from "../../lib/bytes.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
-import { flushesDriveCache } from "../../lib/runtime/drive-cache.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { flushesDriveCache } from "../../lib/runtime/disk/drive-cache.ts";
 import { randomU32 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";

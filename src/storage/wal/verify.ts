@@ -3,7 +3,7 @@ import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { LogState } from "./log-state.ts";
 import { readLog } from "./read-log.ts";

@@ -1,4 +1,4 @@
-import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
+import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 
 /** A read up to this size is small. It is not charged if it ends in its first time slice. */
 export const smallReadBytes = 64 * 1024;

@@ -1,4 +1,4 @@
-import { noteGarbage } from "../../lib/runtime/memory-pressure.ts";
+import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { Account } from "../admission/account.ts";
 import type { Reread, ResponseSource } from "../grpc.ts";

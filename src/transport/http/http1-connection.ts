@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { pauseReading } from "../../lib/runtime/socket-internals.ts";
+import { pauseReading } from "../../lib/runtime/net/socket-internals.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { Account, AccountOwner } from "../admission/account.ts";
 import { notReadingReason } from "../admission/send-budget.ts";

@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { collectSoon } from "../../lib/runtime/release-memory.ts";
+import { collectSoon } from "../../lib/runtime/memory/release-memory.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { Http1Connection, type Http1Host, type OpenPeer } from "./http1-connection.ts";

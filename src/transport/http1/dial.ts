@@ -5,9 +5,9 @@ import type { Clock } from "../../lib/clock.ts";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/dial-host.ts";
-import { LookupError } from "../../lib/runtime/lookup-error.ts";
-import { useDirectIo } from "../../lib/runtime/socket-internals.ts";
+import { LookupError } from "../../lib/runtime/dns/lookup-error.ts";
+import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
+import { useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
 import { certificateErrorOf } from "../tls/client-error.ts";
 import { connectVerified, verified } from "../tls/connect-verified.ts";
 

@@ -1,7 +1,7 @@
 import { lstat, unlink } from "node:fs/promises";
 import { createServer, isIP, type Server } from "node:net";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import { lookupHost } from "../../lib/runtime/lookup-host.ts";
+import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
 import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
 
 /** Length of the kernel's accept queue. */

@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
-import { rawSocketOf, useDirectIo } from "../../lib/runtime/socket-internals.ts";
+import { rawSocketOf, useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";

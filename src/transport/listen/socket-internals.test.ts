@@ -12,7 +12,7 @@ import {
   pauseReading,
   rawSocketOf,
   useDirectIo,
-} from "../../lib/runtime/socket-internals.ts";
+} from "../../lib/runtime/net/socket-internals.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { testCertificates } from "../testing/certificates.ts";
 

@@ -3,7 +3,7 @@
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
-import { describeAccessError } from "../../lib/runtime/access-error.ts";
+import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";

@@ -6,7 +6,7 @@ import { type CommandOutput, runCommand } from "../../../src/cmd/flags/command.t
 import { runGrpcProxy } from "../../../src/cmd/grpc-proxy.ts";
 import { gatewayCommands } from "../../../src/cmd/proxy/tcp/gateway.ts";
 import { Etcd } from "../../../src/embed/npm/index.ts";
-import { nameResolver } from "../../../src/lib/runtime/lookup-host.ts";
+import { nameResolver } from "../../../src/lib/runtime/dns/lookup-host.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";

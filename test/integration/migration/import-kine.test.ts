@@ -19,8 +19,8 @@ import { type KineSource, rowsWithValues } from "../../../src/cmd/etcdutl/kine/k
 import { sqliteSource } from "../../../src/cmd/etcdutl/kine/read-sqlite.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { Etcd, type EtcdClient, type KeyValue } from "../../../src/embed/npm/index.ts";
-import type { SqliteDatabase, SqliteParameter } from "../../../src/lib/runtime/sqlite.ts";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
+import type { SqliteDatabase, SqliteParameter } from "../../../src/lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { freePort } from "../../framework/ports.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-kine-"));

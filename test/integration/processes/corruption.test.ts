@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
+import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { rewriteRow } from "../../../src/storage/backend/testing/edit-rows.ts";
 import { Cluster, flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";

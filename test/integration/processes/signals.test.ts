@@ -3,7 +3,7 @@ import { mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { harmlessSignals } from "../../../src/lib/runtime/harmless-signals.ts";
+import { harmlessSignals } from "../../../src/lib/runtime/process/harmless-signals.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { lockDir } from "../../../src/lib/runtime/dir-lock.ts";
+import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { repairData } from "../../../src/recovery/repair-data.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";

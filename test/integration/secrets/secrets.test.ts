@@ -11,7 +11,7 @@ import { entries } from "../../../src/config/config.ts";
 import { loadConfig } from "../../../src/config/load.ts";
 import { variableOf } from "../../../src/config/option.ts";
 import { redactArgs } from "../../../src/config/redact.ts";
-import { watchFiles } from "../../../src/lib/runtime/watch-files.ts";
+import { watchFiles } from "../../../src/lib/runtime/files/watch-files.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { loadJwtKeys } from "../../../src/server/auth/jwt-keys.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";

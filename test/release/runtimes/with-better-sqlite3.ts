@@ -2,7 +2,7 @@
 import { registerHooks } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite-driver.ts";
+import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 
 const parentURL = pathToFileURL(join(process.env["BETTER_SQLITE3_PROJECT"]!, "package.json")).href;
 registerHooks({

@@ -22,7 +22,7 @@ export interface SyncSite {
   readonly neededIn?: string;
 }
 
-const disk = "lib/runtime/disk.ts";
+const disk = "lib/runtime/disk/disk.ts";
 const createSegment = "storage/wal/create-segment.ts";
 const connection = "storage/backend/sqlite/connection.ts";
 const writer = "storage/backend/sqlite/writer.ts";
@@ -36,7 +36,7 @@ export const syncSites: readonly SyncSite[] = [
   { name: "wal-buffered", file: disk, code: "| «constants.O_DSYNC»", instead: "0", neededIn: "xfs/wal" },
   {
     name: "wal-direct",
-    file: "lib/runtime/sector-writer.ts",
+    file: "lib/runtime/disk/sector-writer.ts",
     code: "| «constants.O_DSYNC»",
     instead: "0",
     neededIn: "ext4/wal-fua",
@@ -149,7 +149,7 @@ export const syncSites: readonly SyncSite[] = [
   // A backup
   {
     name: "backup-file",
-    file: "lib/runtime/new-file.ts",
+    file: "lib/runtime/disk/new-file.ts",
     code: "«this.handle.datasync()»",
     neededIn: "ext4/backup",
   },

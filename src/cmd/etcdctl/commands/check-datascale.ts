@@ -3,7 +3,7 @@
 import type { ConnectionOptions } from "node:tls";
 import { put } from "../../../client/methods/kv.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
-import { socketLookup } from "../../../lib/runtime/lookup-host.ts";
+import { socketLookup } from "../../../lib/runtime/dns/lookup-host.ts";
 import { withDefaultCas } from "../../../transport/tls/default-cas.ts";
 import type { CtlCall } from "../call.ts";
 import { QuietExit } from "../exit.ts";

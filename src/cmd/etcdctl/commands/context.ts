@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { replaceFile } from "../../../lib/disk.ts";
-import { diskForOwner } from "../../../lib/runtime/dir-owner.ts";
+import { diskForOwner } from "../../../lib/runtime/files/dir-owner.ts";
 import type { CtlCall } from "../call.ts";
 import { contextPath, readContexts } from "../context-file.ts";
 import { badArguments, Exit, ExitCode } from "../exit.ts";

@@ -8,7 +8,7 @@ import { replacedHistories } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 import { describeWriter, linkToJson } from "../../../backup/timeline-file.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
-import { exists } from "../../../lib/runtime/exists.ts";
+import { exists } from "../../../lib/runtime/files/exists.ts";
 import { textTable } from "../../../lib/text-table.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import { createLogger } from "../../../lib/logger.ts";
-import { openSystemdService } from "../../../lib/runtime/systemd-service.ts";
+import { openSystemdService } from "../../../lib/runtime/systemd/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
 import { type ProxyEnvironment, startProxy } from "./proxy-server.ts";

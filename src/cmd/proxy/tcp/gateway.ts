@@ -2,8 +2,8 @@
 import { randomInt } from "node:crypto";
 import { goQuote } from "../../../lib/go-quote.ts";
 import { createLogger, type Logger } from "../../../lib/logger.ts";
-import { lookupHost } from "../../../lib/runtime/lookup-host.ts";
-import { openSystemdService } from "../../../lib/runtime/systemd-service.ts";
+import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
+import { openSystemdService } from "../../../lib/runtime/systemd/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
 import { text } from "../../flags/define-flag.ts";

@@ -2,8 +2,8 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { dialHost, withDialLimits } from "../../../lib/runtime/dial-host.ts";
-import { openFilesMax } from "../../../lib/runtime/process-stats.ts";
+import { dialHost, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
+import { openFilesMax } from "../../../lib/runtime/process/process-stats.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
 import type { Remote, Remotes } from "./remotes.ts";
 

@@ -9,8 +9,8 @@ const [operation = "", dir = ""] = process.argv.slice(2);
 const record = (line: string) => appendFileSync(join(dir, "calls"), `${line}\n`);
 
 Object.defineProperty(process, "platform", { value: "darwin" });
-const { nodeDisk } = await import("../disk.ts");
-const { flushDriveCacheBlocking, flushesDriveCache } = await import("../drive-cache.ts");
+const { nodeDisk } = await import("../disk/disk.ts");
+const { flushDriveCacheBlocking, flushesDriveCache } = await import("../disk/drive-cache.ts");
 
 async function write(name: string): Promise<void> {
   const file = await nodeDisk.open(join(dir, name), "create");

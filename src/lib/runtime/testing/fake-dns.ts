@@ -1,6 +1,6 @@
 /** A fake DNS server that serves only SRV records. */
 import { createSocket } from "node:dgram";
-import { StubResolver } from "../stub-resolver.ts";
+import { StubResolver } from "../dns/stub-resolver.ts";
 
 /** Records by name. A record's priority is its index. */
 export type SrvRecords = Readonly<Record<string, readonly (readonly [target: string, port: number])[]>>;

@@ -1,6 +1,6 @@
 /** Exits with `exitProcess`, and writes the files that are open after its listeners to the path in its argument. */
 import { readdirSync, readlinkSync, writeFileSync } from "node:fs";
-import { exitProcess } from "../stdio.ts";
+import { exitProcess } from "../process/stdio.ts";
 
 function targetOf(fd: string): string {
   try {

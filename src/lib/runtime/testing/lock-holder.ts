@@ -2,8 +2,8 @@
  * Locks the directory in the first argument and holds the lock until killed. An optional second argument is a
  * user ID to switch to.
  */
-import { lockDir } from "../dir-lock.ts";
-import { sqliteDriver } from "../sqlite-driver.ts";
+import { lockDir } from "../files/dir-lock.ts";
+import { sqliteDriver } from "../sqlite/sqlite-driver.ts";
 
 const [dir, userId] = process.argv.slice(2);
 try {

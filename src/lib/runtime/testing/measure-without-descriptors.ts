@@ -1,8 +1,8 @@
 /** Uses up all file descriptors, takes every measurement of memory, and prints the anonymous bytes. */
 import { openSync } from "node:fs";
-import { anonymousBytes, processMemory } from "../memory-pressure.ts";
-import { processStats } from "../process-stats.ts";
-import { writeAll } from "../stdio.ts";
+import { anonymousBytes, processMemory } from "../memory/memory-pressure.ts";
+import { processStats } from "../process/process-stats.ts";
+import { writeAll } from "../process/stdio.ts";
 
 anonymousBytes();
 try {

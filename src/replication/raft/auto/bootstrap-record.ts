@@ -1,7 +1,7 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
 
 import { type Disk, replaceFile } from "../../../lib/disk.ts";
-import { readState } from "../../../lib/runtime/read-state.ts";
+import { readState } from "../../../lib/runtime/files/read-state.ts";
 import { encodeState } from "../../../lib/state-file.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 

@@ -3,7 +3,7 @@
  * lookup is a binary search.
  */
 import { type FileHandle, open } from "node:fs/promises";
-import { gzipped, listLogFiles } from "../../../lib/runtime/rotated-files.ts";
+import { gzipped, listLogFiles } from "../../../lib/runtime/logs/rotated-files.ts";
 
 /** Matches the end of a line that has a revision. A JSON record never contains a raw line feed. */
 const lineEnd = /"revision":(\d+)\}\n/g;

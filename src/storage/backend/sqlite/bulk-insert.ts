@@ -1,6 +1,6 @@
 /** Inserts many rows with one statement, which saves about a third of the time that one statement per row takes. */
 
-import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 
 const rowsPerStatement = 32;
 

@@ -5,8 +5,8 @@
  */
 
 import { closeSync, fstatSync, openSync } from "node:fs";
-import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
-import type { WriteBack } from "../../../lib/runtime/write-back.ts";
+import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
+import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
 
 export interface BulkLoadOptions {
   /** If false, nothing is synced. */

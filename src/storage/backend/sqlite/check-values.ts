@@ -1,6 +1,6 @@
 /** The part of `checkStore` that checks the value file against the references and the free list. */
 import { statSync } from "node:fs";
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { readBlockTotals, readFreeExtents } from "./free-blocks.ts";
 import type { Row } from "./record.ts";

@@ -7,8 +7,12 @@ import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { noLease } from "../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import type {
+  SqliteDatabase,
+  SqliteDriverName,
+  SqliteStatement,
+} from "../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { precedes } from "../range-tombstone.ts";

@@ -18,7 +18,7 @@
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
 
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { KeyTable } from "./key-tables.ts";
 import { LogTable } from "./log-table.ts";
 import { StemWriter } from "./long-keys.ts";

@@ -2,10 +2,10 @@
 
 import { existsSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
-import { nodeDisk } from "../../../lib/runtime/disk.ts";
-import { dropCachedPages } from "../../../lib/runtime/page-cache.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
+import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { dropCachedPages } from "../../../lib/runtime/disk/page-cache.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { openReader, pragmaValue } from "./connection.ts";
 import { readState } from "./state.ts";
 import { valueFileOf } from "./value-file.ts";

@@ -8,9 +8,9 @@
 import { closeSync, openSync, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { assert } from "../../../lib/assert.ts";
-import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
-import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
+import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
+import { syncDirBlocking } from "../../../lib/runtime/disk/sync-dir.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { suspendAccessTime } from "./access-time.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";

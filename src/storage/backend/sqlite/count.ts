@@ -4,7 +4,7 @@
  * deleted since that revision need a history lookup.
  */
 
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { BinaryKey, KeySpan } from "../backend.ts";
 import type { DeletedReader } from "./deleted.ts";
 import { KeyTable } from "./key-tables.ts";

@@ -6,7 +6,7 @@
  * not depend on the number of older tombstones. Reads at earlier revisions search the span in `tombstone`.
  */
 
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "../backend.ts";
 import { KeyTable } from "./key-tables.ts";
 import { KeyCodec } from "./long-keys.ts";

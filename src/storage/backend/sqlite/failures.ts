@@ -1,6 +1,6 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
-import { diagnoseDatabaseAccess } from "../../../lib/runtime/access-error.ts";
-import { SqliteCode, sqliteCodeOf } from "../../../lib/runtime/sqlite.ts";
+import { diagnoseDatabaseAccess } from "../../../lib/runtime/files/access-error.ts";
+import { SqliteCode, sqliteCodeOf } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { isMainThread } from "../../../lib/runtime/start-worker.ts";
 import {
   BackendClosedError,

@@ -5,7 +5,7 @@
  */
 
 import { noBytes } from "../../../lib/bytes.ts";
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { isCorrupt } from "./failures.ts";
 import type { RecordFields } from "./key-metadata.ts";
 import { KeyTable } from "./key-tables.ts";

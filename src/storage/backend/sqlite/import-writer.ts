@@ -10,7 +10,7 @@
 
 import { assert } from "../../../lib/assert.ts";
 import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { KeyTableWriter } from "./key-tables.ts";
 import { type Lineage, lineageAfter, linkTo } from "./lineage.ts";

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openReader } from "./connection.ts";
 import { hasLeftoverWal } from "./leftover-wal.ts";

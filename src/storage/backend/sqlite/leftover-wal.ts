@@ -3,8 +3,8 @@
  * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
  */
 import { statSync } from "node:fs";
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { openReader, requireDiskSpace } from "./connection.ts";
 import { isCorrupt } from "./failures.ts";
 import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "./seal.ts";

@@ -3,7 +3,7 @@
 import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { LeaseId } from "../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type {
   BinaryKey,
   CorruptVersion,

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { MemoryBackend } from "../memory/memory-backend.ts";

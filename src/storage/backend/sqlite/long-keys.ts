@@ -10,7 +10,7 @@
  */
 import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type KeySpan, plainKeyBytesMax } from "../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { keyPartChecksum } from "./checksums.ts";

@@ -1,5 +1,5 @@
 /** Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current. */
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { metaRowChecksum } from "./checksums.ts";
 import type { SealWriter } from "./seal.ts";
 

@@ -7,9 +7,9 @@
  */
 
 import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
-import { alignedMemory } from "../../../lib/runtime/aligned-memory.ts";
-import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
-import type { WriteBack } from "../../../lib/runtime/write-back.ts";
+import { alignedMemory } from "../../../lib/runtime/disk/aligned-memory.ts";
+import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
+import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { toValueFileError } from "./value-file.ts";
 

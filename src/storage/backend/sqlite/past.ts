@@ -7,7 +7,7 @@
  */
 
 import { sameBytes } from "../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import type { Horizon } from "./horizon.ts";
 import { LogTable } from "./log-table.ts";

@@ -1,5 +1,5 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
-import type { SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { BackendSizes, HistoryContent } from "../backend.ts";
 import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";

@@ -2,7 +2,7 @@
  * Prefetches `log` for full scans. Reading uncached rows from a busy disk blocked the main thread for up to
  * 140 ms, so the writer thread loads them into the page cache first.
  */
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { HistoryContent, HistoryPosition, HistoryPrefetcher } from "../backend.ts";
 import { joinExtents } from "./free-blocks.ts";
 import { LogTable } from "./log-table.ts";

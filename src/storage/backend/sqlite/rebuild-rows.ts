@@ -4,7 +4,7 @@
  *
  * Everything runs inside the caller's transaction, which must be rolled back unless the result is above 0.
  */
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { pragmaValue } from "./connection.ts";
 import { KeyTableWriter } from "./key-tables.ts";
 import type { KeyCollector } from "./known-keys.ts";

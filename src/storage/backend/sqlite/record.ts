@@ -23,7 +23,7 @@ import { binaryKeyAt } from "../../../lib/binary-key.ts";
 import { copyBytes, copyOf, noBytes, sameBytes } from "../../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
-import type { SqliteValue } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteValue } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type DigestedVersion, plainKeyBytesMax } from "../backend.ts";
 import { leaseOfVarint, type RecordFields } from "./key-metadata.ts";
 import { largeValueBytesMin } from "./schema.ts";

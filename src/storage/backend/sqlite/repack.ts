@@ -3,7 +3,7 @@
  * free almost none. Deleting a window of adjacent rows and inserting them again in key order fills their pages to about
  * 90%, and needs no second copy of the database. The rows do not change, so readers are not affected.
  */
-import type { SqliteDatabase, SqliteValue } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteValue } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { KeyColumns, KeyPartRow, LogColumns, MetaRow } from "./schema.ts";
 import {
   intactLogRow,

@@ -7,7 +7,7 @@
  * `checkStore` compares with the tables.
  */
 import { statSync } from "node:fs";
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { metaRowChecksum, stateChecksum } from "./checksums.ts";
 import type { MetaRow } from "./schema.ts";
 import type { State } from "./state.ts";

@@ -8,8 +8,8 @@ import {
   type SqliteDatabase,
   type SqliteDriverName,
   sqliteDriverNames,
-} from "../../../lib/runtime/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+} from "../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { contractSuite } from "../testing/contract-suite.ts";

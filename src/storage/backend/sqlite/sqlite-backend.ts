@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { confirmRead } from "../../../lib/runtime/confirm-read.ts";
-import { nodeDisk } from "../../../lib/runtime/disk.ts";
-import { diskReadCount, dropCachedPages } from "../../../lib/runtime/page-cache.ts";
-import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
-import { stopWriteBack } from "../../../lib/runtime/write-back.ts";
+import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { diskReadCount, dropCachedPages } from "../../../lib/runtime/disk/page-cache.ts";
+import { stopWriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type {
   Backend,
   BackendPosition,

@@ -11,10 +11,10 @@ import { closeSync, constants, ftruncateSync, statSync, writeSync } from "node:f
 import { dirname } from "node:path";
 import { crc32c } from "../../../lib/crc32c.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
-import { syncDataBlocking } from "../../../lib/runtime/drive-cache.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
-import { syncDirBlocking } from "../../../lib/runtime/sync-dir.ts";
-import type { DirtyRange, WriteBack } from "../../../lib/runtime/write-back.ts";
+import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
+import { syncDirBlocking } from "../../../lib/runtime/disk/sync-dir.ts";
+import type { DirtyRange, WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { suspendAccessTime } from "./access-time.ts";
 import { FreeBlocks } from "./free-blocks.ts";

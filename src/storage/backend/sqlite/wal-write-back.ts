@@ -6,9 +6,9 @@
  */
 
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
-import { claimOf } from "../../../lib/runtime/dir-claim.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite.ts";
-import type { WriteBack } from "../../../lib/runtime/write-back.ts";
+import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { claimOf } from "../../../lib/runtime/files/dir-claim.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 
 /**
  * Offsets in the -shm file of `mxFrame` and `nBackfill`, which are 32-bit numbers in the host's byte order.

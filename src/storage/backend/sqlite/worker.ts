@@ -1,9 +1,9 @@
 import { dirname } from "node:path";
-import { DirClaim } from "../../../lib/runtime/dir-claim.ts";
-import { collectNow } from "../../../lib/runtime/release-memory.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite-driver.ts";
+import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { DirClaim } from "../../../lib/runtime/files/dir-claim.ts";
+import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
-import { loadWriteBack } from "../../../lib/runtime/write-back.ts";
 import { verifyBeforeOpen } from "./check.ts";
 import { confirmStoreRead, recoverWal } from "./confirm.ts";
 import { isCorrupt, toBackendError, toFailure } from "./failures.ts";

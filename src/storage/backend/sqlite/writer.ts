@@ -1,8 +1,8 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
 import { statSync } from "node:fs";
-import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite.ts";
-import type { Priority, WriteBack } from "../../../lib/runtime/write-back.ts";
+import type { Priority, WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
 import { expandedBytesOf } from "../range-tombstone.ts";

@@ -2,7 +2,7 @@
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { ConnectionOptions } from "node:tls";
-import { socketLookup } from "../../../../lib/runtime/lookup-host.ts";
+import { socketLookup } from "../../../../lib/runtime/dns/lookup-host.ts";
 import { withDefaultCas } from "../../../../transport/tls/default-cas.ts";
 
 const timeoutMs = 10_000;

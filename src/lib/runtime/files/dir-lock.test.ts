@@ -1,0 +1,113 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { DirInUseError, lockDir, lockFileName } from "./dir-lock.ts";
+
+const holder = fileURLToPath(new URL("../testing/lock-holder.ts", import.meta.url));
+
+/**
+ * Spawns a process that tries to lock `dir` and returns its first output. The process keeps the lock if it
+ * gets it.
+ */
+async function lockInAnotherProcess(
+  dir: string,
+  ...userId: string[]
+): Promise<{ child: ChildProcess; output: string }> {
+  const deno = process.versions["deno"] !== undefined;
+  const args = deno ? ["run", "-A", "--no-check", holder] : [holder];
+  const child = spawn(process.execPath, [...args, dir, ...userId], { stdio: ["ignore", "pipe", "inherit"] });
+  const [line] = await once(child.stdout!, "data");
+  return { child, output: String(line).trim() };
+}
+
+describe("lockDir", () => {
+  let root = "";
+  before(() => {
+    root = mkdtempSync(join(tmpdir(), "dir-lock-"));
+  });
+  after(() => {
+    rmSync(root, { recursive: true, force: true });
+  });
+  const createDir = (name: string): string => {
+    const dir = join(root, name);
+    mkdirSync(dir);
+    return dir;
+  };
+
+  it("rejects a second lock in the same process until the first is released", async () => {
+    const dir = createDir("same-process");
+    const lock = await lockDir(dir);
+    await assert.rejects(lockDir(dir), DirInUseError);
+    // The failed attempt must not have released the lock.
+    await assert.rejects(lockDir(dir), { name: "DirInUseError", message: new RegExp(`${dir} is in use`) });
+    lock.release();
+    (await lockDir(dir)).release();
+  });
+
+  it("leaves only an empty lock file", async () => {
+    const dir = createDir("one-file");
+    const lock = await lockDir(dir);
+    assert.deepEqual(readdirSync(dir), [lockFileName]);
+    assert.equal(statSync(join(dir, lockFileName)).size, 0);
+    lock.release();
+    assert.deepEqual(readdirSync(dir), [lockFileName]);
+  });
+
+  it("locks directories independently", async () => {
+    const locks = [await lockDir(createDir("a")), await lockDir(createDir("b"))];
+    for (const lock of locks) lock.release();
+  });
+
+  it("excludes other processes and is released when its holder is killed", async () => {
+    const dir = createDir("two-processes");
+    const { child, output } = await lockInAnotherProcess(dir);
+    try {
+      assert.equal(output, "locked");
+      await assert.rejects(lockDir(dir), DirInUseError);
+    } finally {
+      child.kill("SIGKILL");
+      await once(child, "exit");
+    }
+    (await lockDir(dir)).release();
+  });
+
+  it("rejects another process", async () => {
+    const dir = createDir("rejects");
+    const lock = await lockDir(dir);
+    const { child, output } = await lockInAnotherProcess(dir);
+    child.kill();
+    assert.match(output, /^error: DirInUseError: /);
+    lock.release();
+  });
+
+  it("reports the path, the user ID and the remedy when the lock file is not accessible", {
+    skip: process.platform === "win32" && "needs POSIX permissions",
+  }, async () => {
+    const dir = createDir("denied");
+    (await lockDir(dir)).release();
+    const path = join(dir, lockFileName);
+    chmodSync(path, 0);
+    chmodSync(root, 0o755);
+    // Root bypasses file permissions.
+    const isRoot = process.getuid!() === 0;
+    const { child, output } = await lockInAnotherProcess(dir, ...(isRoot ? ["65534"] : []));
+    child.kill();
+    const userId = isRoot ? 65534 : process.getuid!();
+    const remedy = isRoot
+      ? "belongs to user 0: run as that user (in a container, --user 0), or give the server's files to user 65534 (chown -R 65534)"
+      : "has mode 0000: grant access with chmod, or in the SELinux or AppArmor policy";
+    assert.equal(
+      output,
+      `error: Error: cannot lock ${path}: permission denied for user ${userId}; ${path} ${remedy}`,
+    );
+  });
+
+  it("rejects with the system error when the lock file cannot be created", async () => {
+    await assert.rejects(lockDir(join(root, "no-such-dir")), { code: "ENOENT" });
+  });
+});

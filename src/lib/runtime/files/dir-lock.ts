@@ -1,0 +1,89 @@
+/**
+ * An exclusive lock on a directory, so that a second server on the same data fails immediately.
+ *
+ * The operating system must hold the lock, because a PID file would outlive a kill -9. `node:fs` cannot lock
+ * files, but SQLite can on every platform (fcntl locks on Unix, LockFileEx on Windows), and every runtime
+ * includes it. The lock is therefore an exclusive transaction on an empty database that is never written.
+ *
+ * fcntl locks are per process: if other code in the process opens and closes the lock file, the lock is lost.
+ */
+import { closeSync, existsSync, openSync } from "node:fs";
+import { join } from "node:path";
+import { messageOf } from "../../caught.ts";
+import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "../sqlite/sqlite.ts";
+import { sqliteDriver } from "../sqlite/sqlite-driver.ts";
+import { diagnoseDatabaseAccess } from "./access-error.ts";
+import { chownFileToDirOwner } from "./dir-owner.ts";
+
+/** The lock file is never removed, because two processes could then lock two different files. */
+export const lockFileName = "lock";
+
+/**
+ * Keeps the databases referenced. Otherwise the garbage collector would close them and release their locks.
+ */
+const held = new Set<SqliteDatabase>();
+
+export interface DirLock {
+  /** Releases the lock. The operating system also releases it when the process exits for any reason. */
+  release(): void;
+}
+
+/** The directory is locked by another process, or by another server in this process. */
+export class DirInUseError extends Error {
+  readonly dir: string;
+  constructor(dir: string) {
+    super(`the directory ${dir} is in use by another server: stop that server first`);
+    this.name = "DirInUseError";
+    this.dir = dir;
+  }
+}
+
+/**
+ * Locks an existing directory without waiting.
+ * @throws DirInUseError if it is already locked, or the system error if the lock file cannot be created.
+ */
+export async function lockDir(dir: string): Promise<DirLock> {
+  const driver = await sqliteDriver();
+  const path = join(dir, lockFileName);
+  // Create the file first, so that an unwritable directory fails with the system error instead of SQLite's.
+  // Skip this if the file exists: closing it would release a lock held by another server in this process.
+  if (!existsSync(path)) createLockFile(dir, path);
+  let database: SqliteDatabase | undefined;
+  try {
+    database = driver.open(path, { readOnly: false });
+    // Create no journal file, and do not wait for the lock.
+    database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
+  } catch (error) {
+    database?.close();
+    if (isBusy(error)) throw new DirInUseError(dir);
+    const failure = diagnoseDatabaseAccess(path);
+    const reason = failure?.reason ?? messageOf(error);
+    throw new Error(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
+  }
+  const lock = database;
+  held.add(lock);
+  return {
+    release: () => {
+      if (held.delete(lock)) lock.close();
+    },
+  };
+}
+
+function createLockFile(dir: string, path: string): void {
+  let file: number;
+  try {
+    file = openSync(path, "ax", 0o600);
+  } catch (error) {
+    // Another process created it concurrently.
+    if ((error as NodeJS.ErrnoException).code === "EEXIST") return;
+    throw error;
+  }
+  chownFileToDirOwner(dir, file);
+  closeSync(file);
+}
+
+/** Whether the database is locked. Also matches the message, because Deno's errors have no result code. */
+function isBusy(error: unknown): boolean {
+  if (sqliteCodeOf(error) === SqliteCode.busy) return true;
+  return error instanceof Error && error.message.includes("database is locked");
+}

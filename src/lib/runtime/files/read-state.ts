@@ -1,0 +1,34 @@
+/** The reader of every small file that decides a start. */
+import { type Disk, readFile } from "../../disk.ts";
+import { decodeState } from "../../state-file.ts";
+import { confirmRead } from "../disk/confirm-read.ts";
+
+/** `value` is undefined if the file is missing or corrupt. */
+export interface StoredState<T> {
+  readonly value?: T | undefined;
+  readonly isCorrupt: boolean;
+}
+
+/**
+ * A file counts as corrupt only after a second read, or if it stays unreadable.
+ * @throws the system's error, except ENOENT, ENOTDIR and EIO.
+ */
+export function readState<T>(
+  disk: Disk,
+  path: string,
+  decode: (text: string) => T | undefined = decodeState,
+): Promise<StoredState<T>> {
+  const read = async () => {
+    const value = decode(new TextDecoder().decode(await readFile(disk, path)));
+    return { value, isCorrupt: value === undefined };
+  };
+  const codeOf = (error: unknown) => (error as NodeJS.ErrnoException).code ?? "";
+  return confirmRead(read, {
+    dropCaches: () => disk.dropCache?.(path),
+    findingOf: ({ isCorrupt }) => (isCorrupt ? "corrupt" : undefined),
+    isFinal: (error) => codeOf(error) !== "EIO",
+  }).catch((error: unknown) => {
+    if (!["ENOENT", "ENOTDIR", "EIO"].includes(codeOf(error))) throw error;
+    return { isCorrupt: codeOf(error) === "EIO" };
+  });
+}

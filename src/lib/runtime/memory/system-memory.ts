@@ -1,0 +1,64 @@
+/** The memory that the operating system allows this process. */
+import { totalmem } from "node:os";
+import { unescapeMountField } from "../files/mounts.ts";
+import { readOrEmpty, reservationLimit } from "./reservation-limit.ts";
+
+export interface SystemMemory {
+  readonly bytes: number;
+  readonly source: "cgroup" | "host" | "reservation limit";
+}
+
+let detected: SystemMemory | undefined;
+
+/** Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit. The first result is cached. */
+export function systemMemory(): SystemMemory {
+  detected ??= detect();
+  return detected;
+}
+
+function detect(): SystemMemory {
+  // Thread stacks and free parts of the heaps count against a reservation limit, but not as used memory.
+  const usableBytes = (reservationLimit()?.limitBytes ?? Number.POSITIVE_INFINITY) / 2;
+  const candidates: SystemMemory[] = [
+    { bytes: totalmem(), source: "host" },
+    { bytes: cgroupLimitBytes(readOrEmpty), source: "cgroup" },
+    { bytes: usableBytes, source: "reservation limit" },
+  ];
+  return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
+}
+
+/**
+ * Returns the lowest memory limit of this process's cgroup and its visible ancestors, or Infinity if there is
+ * none. `read` returns a file's text, or "" if it is missing.
+ * @see cgroups(7) for /proc/self/cgroup, and proc_pid_mountinfo(5).
+ */
+export function cgroupLimitBytes(read: (path: string) => string): number {
+  const memberships = read("/proc/self/cgroup");
+  // On a host that mounts both versions, the memory controller belongs to version 1.
+  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(memberships)?.[1];
+  const cgroup = v1 ?? /^0::(.*)$/m.exec(memberships)?.[1];
+  if (cgroup === undefined) return Number.POSITIVE_INFINITY;
+
+  const isMount = v1 === undefined ? / - cgroup2 / : / - cgroup \S+ (?:\S*,)?memory(?:,|$)/;
+  // Above memory.high, the kernel throttles the process.
+  const files = v1 === undefined ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"];
+
+  const limits = read("/proc/self/mountinfo")
+    .split("\n")
+    .filter((mount) => isMount.test(mount))
+    .flatMap((mount) => directoriesOf(cgroup, mount))
+    .flatMap((directory) => files.map((file) => Number(read(`${directory}/${file}`))));
+  return Math.min(...limits.filter((bytes) => bytes > 0));
+}
+
+/** Returns the directories of `cgroup` and of its ancestors within a mount, which may show only a subtree. */
+function directoriesOf(cgroup: string, mount: string): string[] {
+  const [root = "", mountPoint = ""] = mount.split(" ").slice(3, 5).map(unescapeMountField);
+  const prefix = root === "/" ? root : `${root}/`;
+  if (!`${cgroup}/`.startsWith(prefix)) return [];
+  const directories = [mountPoint];
+  for (const name of cgroup.slice(prefix.length).split("/")) {
+    if (name !== "") directories.push(`${directories.at(-1)}/${name}`);
+  }
+  return directories;
+}
