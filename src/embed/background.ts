@@ -10,11 +10,11 @@ import type { EtcdServer } from "../server/etcd-server.ts";
 import { quotaBytes } from "../server/server-options.ts";
 import { type BackupRecords, TrustSync } from "../server/trust/trust-sync.ts";
 import { alarmChange } from "../state/requests/alarm/alarm.ts";
-import { CertificateWatch } from "./certificate-watch.ts";
-import type { ClusterTrust } from "./cluster-trust.ts";
-import { advertisedNameErrors, type ServerTls } from "./tls.ts";
-import { watchBitnami } from "./watch-bitnami.ts";
-import { type Watched, watchProblems } from "./watch-problems.ts";
+import { watchBitnami } from "./monitoring/watch-bitnami.ts";
+import { type Watched, watchProblems } from "./monitoring/watch-problems.ts";
+import { CertificateWatch } from "./trust/certificate-watch.ts";
+import type { ClusterTrust } from "./trust/cluster-trust.ts";
+import { advertisedNameErrors, type ServerTls } from "./trust/tls.ts";
 
 export interface BackgroundOptions extends Watched {
   readonly config: Config;

@@ -35,30 +35,30 @@ import { formatId } from "../state/membership/member.ts";
 import { createServerMetrics } from "../state/metrics/server-metrics.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
 import type { Redirect } from "../transport/http1/dial.ts";
-import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
-import type { OpenAudit } from "./audit.ts";
-import { openAuthentication } from "./authentication.ts";
+import type { OpenAudit } from "./audit/audit.ts";
 import { startBackground } from "./background.ts";
-import type { AutomaticRestore, Backups } from "./backups.ts";
-import { createClientHandlers, reportedMetrics } from "./client-handlers.ts";
-import { shutdownGraceMs } from "./client-ports.ts";
-import { ClusterTrust } from "./cluster-trust.ts";
-import { clusterTokenOf, initialClusterOf } from "./discover.ts";
-import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
-import { openPorts } from "./listen.ts";
-import { localAddressOf } from "./local-address.ts";
-import { openPeerPortWarning } from "./open-peer-port-warning.ts";
-import type { PeerPort } from "./peer-port.ts";
-import { SecretUse } from "./secret-use.ts";
+import type { AutomaticRestore, Backups } from "./backup/backups.ts";
+import { clusterTokenOf, initialClusterOf } from "./discovery/discover.ts";
+import { startTracing } from "./monitoring/tracing.ts";
+import { createClientHandlers, reportedMetrics } from "./ports/client-handlers.ts";
+import { shutdownGraceMs } from "./ports/client-ports.ts";
+import { openPorts } from "./ports/listen.ts";
+import { localAddressOf } from "./ports/local-address.ts";
+import type { PeerPort } from "./ports/peer-port.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
-import type { SharedStart } from "./shared-host.ts";
-import type { SharedServer } from "./shared-server.ts";
+import type { SharedStart } from "./shared-log/shared-host.ts";
+import type { SharedServer } from "./shared-log/shared-server.ts";
 import { Shutdown } from "./shutdown.ts";
-import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
-import { withStartStatus } from "./start-status.ts";
-import { whileStarting } from "./startup-probes.ts";
-import { isSecure, openTls, type ServerTls } from "./tls.ts";
-import { startTracing } from "./tracing.ts";
+import { announceMemoryLimit, announceServing, announceStart } from "./startup/announce-start.ts";
+import { defragmentIfAboveThreshold } from "./startup/start-defragmentation.ts";
+import { withStartStatus } from "./startup/start-status.ts";
+import { whileStarting } from "./startup/startup-probes.ts";
+import { openAuthentication } from "./trust/authentication.ts";
+import { ClusterTrust } from "./trust/cluster-trust.ts";
+import { enableAuthorization, readRootPassword } from "./trust/enable-authorization.ts";
+import { openPeerPortWarning } from "./trust/open-peer-port-warning.ts";
+import { SecretUse } from "./trust/secret-use.ts";
+import { isSecure, openTls, type ServerTls } from "./trust/tls.ts";
 import { etcliteVersion } from "./version.ts";
 import { openClaimFile, openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
 
@@ -130,7 +130,7 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
 
   if (config.sharedLog !== "") {
     const withMetrics = { ...options, lastingMetrics: options.lastingMetrics ?? new Metrics() };
-    const shared = await (await import("./shared-host.ts")).prepareShared(withMetrics);
+    const shared = await (await import("./shared-log/shared-host.ts")).prepareShared(withMetrics);
     return startOn(withMetrics, shared.data, { shared });
   }
 
@@ -210,7 +210,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer(() => trust?.stop());
   const rootPassword = await readRootPassword(config);
   const backups =
-    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
+    config.backupTo === "" ? undefined : await (await import("./backup/backups.ts")).openBackups(config);
   const trustBackup = trust && backups?.trustRecords;
   const hasBackupTrust = trustBackup && trust.member.learnAtStart(trustBackup);
   await whileWorking(logger, "defragmenting", () => defragmentIfAboveThreshold(config, logger, data));
@@ -303,7 +303,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
 
 async function openAuditIfSet({ config, metrics, logger }: Startup): Promise<OpenAudit | undefined> {
   if (config.auditLog === "") return undefined;
-  return (await import("./audit.ts")).openAudit(config, metrics, logger);
+  return (await import("./audit/audit.ts")).openAudit(config, metrics, logger);
 }
 
 /** Creates the server and the store of its witness, and registers their stop steps. */
@@ -335,7 +335,7 @@ async function createPeerPort(
 ): Promise<PeerPort | undefined> {
   const localAddress = localAddressOf(config, logger);
   if (!peers) return undefined;
-  const { PeerPort } = await import("./peer-port.ts");
+  const { PeerPort } = await import("./ports/peer-port.ts");
   return PeerPort.create({
     config,
     logger,

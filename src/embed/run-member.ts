@@ -10,11 +10,11 @@ import { disableJit } from "../lib/runtime/memory/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory/memory-pressure.ts";
 import { MemoryReclaimer } from "../lib/runtime/memory/memory-reclaimer.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
-import { probePorts } from "./listen.ts";
 import type { RunningMember } from "./member.ts";
+import { probePorts } from "./ports/listen.ts";
 import { memoryBudgetOf } from "./settings.ts";
+import { waitForDisks } from "./startup/wait-for-disks.ts";
 import { superviseMember } from "./supervise-member.ts";
-import { waitForDisks } from "./wait-for-disks.ts";
 
 export interface RunOptions {
   readonly config: Config;

@@ -29,9 +29,9 @@ import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layou
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
-import type { BackupRecovery } from "./backup-recovery.ts";
+import type { BackupRecovery } from "./backup/backup-recovery.ts";
 import { type MemberOptions, type RunningMember, startMember } from "./member.ts";
-import { whileStarting } from "./startup-probes.ts";
+import { whileStarting } from "./startup/startup-probes.ts";
 
 export interface SuperviseOptions
   extends Pick<MemberOptions, "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults"> {
@@ -64,7 +64,7 @@ export async function superviseMember(options: SuperviseOptions): Promise<void> 
   };
   const hasBackup = config.backupTo !== "";
   const backup = hasBackup
-    ? new (await import("./backup-recovery.ts")).BackupRecovery(environment)
+    ? new (await import("./backup/backup-recovery.ts")).BackupRecovery(environment)
     : undefined;
 
   // The clock's timers do not keep the process alive, and between two steps no port may be open.
@@ -232,7 +232,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
       while (!signal.aborted && !(await mayStart()));
     };
 
-    const { serveHalted } = await import("./halted.ts");
+    const { serveHalted } = await import("./ports/halted.ts");
     const config = this.#config;
     const members = this.#lastMembers ?? parseMembers(config.initialCluster);
     const peers = members.filter(({ name }) => name !== config.name);

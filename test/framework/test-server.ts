@@ -7,7 +7,7 @@ import type { PutRequest, PutResponse } from "../../src/codec/kv.ts";
 import type { LeaseGrantRequest } from "../../src/codec/lease.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../src/codec/lease.ts";
 import type { Entry, HardState } from "../../src/codec/raftpb/entry.ts";
-import { createSharedServer, type SharedServer } from "../../src/embed/shared-server.ts";
+import { createSharedServer, type SharedServer } from "../../src/embed/shared-log/shared-server.ts";
 import type { Clock } from "../../src/lib/clock.ts";
 import type { LeaseId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import { Metrics } from "../../src/lib/metrics.ts";

@@ -28,14 +28,14 @@ import { names, storesDirOf } from "../../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { membersFileOf, recordsMembers } from "../../server/known-members.ts";
-import { initialClusterOf } from "../discover.ts";
-import { fixturesDirOf } from "../fixtures-dir.ts";
-import { localAddressOf } from "../local-address.ts";
-import { peerHostCheck } from "../peer-hosts.ts";
-import { finderOf } from "../peer-port.ts";
+import { initialClusterOf } from "../discovery/discover.ts";
+import { localAddressOf } from "../ports/local-address.ts";
+import { peerHostCheck } from "../ports/peer-hosts.ts";
+import { finderOf } from "../ports/peer-port.ts";
 import { settingsOf } from "../settings.ts";
-import { openStartupProbes } from "../startup-probes.ts";
-import { openPeerTls } from "../tls.ts";
+import { openStartupProbes } from "../startup/startup-probes.ts";
+import { fixturesDirOf } from "../trust/fixtures-dir.ts";
+import { openPeerTls } from "../trust/tls.ts";
 
 interface AutoOptions {
   readonly config: Config;

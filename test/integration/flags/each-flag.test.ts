@@ -21,8 +21,8 @@ import { generateSecret } from "../../../src/transport/tls/cluster-secret.ts";
 const elsewhere: Readonly<Record<string, string>> = {
   "discovery-token": "test/integration/processes/discovery.test.ts",
   "discovery-endpoints": "test/integration/processes/discovery.test.ts",
-  "discovery-srv": "src/embed/dns-discovery.test.ts",
-  "discovery-srv-name": "src/embed/dns-discovery.test.ts",
+  "discovery-srv": "src/embed/discovery/dns-discovery.test.ts",
+  "discovery-srv-name": "src/embed/discovery/dns-discovery.test.ts",
   "shared-log": "the suite postgres",
   "shared-log-password-file": "the suite postgres",
   witness: "the suite witness",

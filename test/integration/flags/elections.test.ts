@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { loadValid } from "../../../src/config/testing/load.ts";
-import { PeerPort } from "../../../src/embed/peer-port.ts";
+import { PeerPort } from "../../../src/embed/ports/peer-port.ts";
 import { startUnsupervised } from "../../../src/embed/testing/start-unsupervised.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";

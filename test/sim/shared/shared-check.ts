@@ -3,7 +3,7 @@
  * some. A member that has applied lost entries is exempt from comparisons until it has repaired the log or rebuilt its data.
  */
 import type { Entry, LogPosition } from "../../../src/codec/raftpb/entry.ts";
-import type { SharedServer } from "../../../src/embed/shared-server.ts";
+import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import type { LogNode } from "../../../src/replication/shared/log-node.ts";
 import { decodeRecord } from "../../../src/replication/shared/record.ts";

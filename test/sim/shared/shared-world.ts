@@ -1,6 +1,6 @@
 /** Simulated members on a simulated shared log, with the checks of their state and the supervisor of their processes. */
 
-import type { SharedServer } from "../../../src/embed/shared-server.ts";
+import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";

@@ -1,6 +1,6 @@
-/** The steps of embed/shared-host.ts, on a simulated data directory. */
+/** The steps of embed/shared-log/shared-host.ts, on a simulated data directory. */
 
-import { createSharedServer, type SharedServer } from "../../../src/embed/shared-server.ts";
+import { createSharedServer, type SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { ClusterId, MemberId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";

@@ -6,7 +6,7 @@
 import { HealthStatus } from "../../../src/api/grpc/health/health-status.ts";
 import { createRoutes } from "../../../src/api/grpc/services.ts";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
-import type { SharedServer } from "../../../src/embed/shared-server.ts";
+import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import { openClaimFile } from "../../../src/embed/witness/witness.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";

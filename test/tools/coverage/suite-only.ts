@@ -17,7 +17,7 @@ export const suiteOnly: readonly SuiteOnly[] = [
     paths: [
       "src/cmd/etcdutl/mark-restored.ts",
       "src/cmd/etcdutl/restore-shared-log.ts",
-      "src/embed/shared-host.ts",
+      "src/embed/shared-log/shared-host.ts",
       "src/replication/shared/open-store.ts",
       "src/replication/shared/postgres/",
     ],

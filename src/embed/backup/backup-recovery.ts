@@ -1,0 +1,240 @@
+/** The recovery steps that use a member's backup, on its real disks and ports. Loaded only with `--backup-to`. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { openTarget } from "../../backup/open-target.ts";
+import { timeText } from "../../backup/plan-restore.ts";
+import type { ReplacedData } from "../../backup/restore/automatic-restore.ts";
+import type { BackupTarget, OutageWait } from "../../backup/target.ts";
+import type { Config } from "../../config/config.ts";
+import { aborted } from "../../lib/aborted.ts";
+import { messageOf } from "../../lib/caught.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
+import { requireDisks } from "../../lib/runtime/files/mounts.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { compareAtStart, readPosition } from "../../recovery/ask-backup.ts";
+import type { Comparison, RestoreFailure } from "../../recovery/facts.ts";
+import type { Supervised } from "../../recovery/host.ts";
+import type { WaitStep } from "../../recovery/steps.ts";
+import { waysOutOfEmpty, waysOutOfStale } from "../../recovery/ways-out.ts";
+import { supervise, type TaskControl } from "../../replication/raft/auto/supervise.ts";
+import type { VoterData } from "../../replication/raft/bootstrap.ts";
+import { type HistoryState, readHistoryState } from "../../server/datadir/history-state.ts";
+import { findOperations, takeInventory } from "../../server/datadir/inventory.ts";
+import { dirsOf, type MemberDirs, mountableDirsOf, storesDirOf } from "../../server/datadir/layout.ts";
+import { recordForcedStart } from "../../server/datadir/open-data.ts";
+import { checkStopped, setMemberAside } from "../../server/datadir/quarantine.ts";
+import { whileStarting } from "../startup/startup-probes.ts";
+import { type AutomaticRestore, timelineSettingsOf } from "./backups.ts";
+
+interface Environment {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+type Task<Result> = (control: TaskControl) => Promise<Result>;
+
+const operatorPollMs = 1_000;
+
+/** A member that has current data never needs it. */
+const loadRestore = () => import("../../backup/restore/automatic-restore.ts");
+
+/** The methods implement those of `RecoveryHost`. Except for `askBackup`, they need the data directory to be closed. */
+export class BackupRecovery {
+  /** Set once this process has restored the backup. */
+  restored: AutomaticRestore | undefined;
+  readonly #environment: Environment;
+  readonly #dirs: MemberDirs;
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+    this.#dirs = dirsOf(environment.config);
+  }
+
+  async askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string> {
+    const { config } = this.#environment;
+    // A comparison restores nothing, so it may read files from before the backup was encrypted.
+    const target = await openTarget(config.backupTo, config.backupKeyFile, true);
+    return compareAtStart({ config, target, history }, data, signal);
+  }
+
+  /** False if the target has a history or does not respond. Rejects only if its settings are invalid. */
+  readonly isTargetEmpty = async (): Promise<boolean> => {
+    const { config, logger, signal } = this.#environment;
+    const target = await this.#openTarget();
+    logger.at("bootstrap").info("checking whether the backup target is empty", { target: config.backupTo });
+    logger.status?.waiting("waiting for the backup target");
+
+    const listing = this.#isEmpty(target).catch(() => false);
+    return (await Promise.race([listing, aborted(signal)])) === true;
+  };
+
+  restore(mayWait: boolean): Promise<Supervised<RestoreFailure>> {
+    return this.#unlessTargetIsEmpty((control) => this.#restore(control, undefined, mayWait));
+  }
+
+  checkTarget(): Promise<Supervised<RestoreFailure>> {
+    const reason =
+      "the data directory is empty and the target has a backup: to restore it, set recovery to automatic";
+    return this.#unlessTargetIsEmpty(async () => ({ reason, bytes: 0 }));
+  }
+
+  async replace(revisionMin: number): Promise<Supervised<RestoreFailure>> {
+    const position = await readPosition(this.#environment.config);
+    // The member may be able to serve without the restore, so it does not wait for the target.
+    return this.#whileUnchanged((control) => this.#restore(control, { position, revisionMin }, false));
+  }
+
+  wait({ data, reason, forMs }: WaitStep): Promise<Supervised<"timed out">> {
+    const { config } = this.#environment;
+    const fields = { target: config.backupTo, error: reason, "retry-after-seconds": Math.ceil(forMs / 1000) };
+
+    const task: Task<"timed out"> = async ({ report, signal }) => {
+      if (data === "empty") report("waiting to restore the backup", { ...fields, ...waysOutOfEmpty(config) });
+      else report(staleMessage, { ...fields, "data-dir": this.#dirs.dataDir, ...waysOutOfStale(config) });
+      await sleep(forMs, undefined, { signal });
+
+      // A start would reject the directory in the middle of an operator's restore.
+      while ((await findOperations(this.#dirs.dataDir)).includes("restore")) {
+        await sleep(operatorPollMs, undefined, { signal });
+      }
+      return "timed out";
+    };
+    return data === "empty" ? this.#whileEmpty(task) : this.#whileUnchanged(task);
+  }
+
+  /** Runs `task` for an empty member, unless a new cluster may be bootstrapped after all. */
+  #unlessTargetIsEmpty(task: Task<Supervised<RestoreFailure>>): Promise<Supervised<RestoreFailure>> {
+    const { config, logger } = this.#environment;
+
+    return this.#whileEmpty(async (control) => {
+      control.report("restoring the backup", { target: config.backupTo, step: "listing the target" });
+      try {
+        // An operator has supplied data since the directory was found empty.
+        if ((await takeInventory(this.#dirs)).hasWal) return "ended";
+
+        // `utl restore` can then create the directory while this member waits. If this fails, a restore reports why.
+        const dirs = await setMemberAside(this.#dirs).catch(() => []);
+        if (dirs.length > 0) {
+          logger
+            .at("datadir")
+            .warn("moved files aside", { reason: "a restore replaces the directory", dirs });
+        }
+
+        if (await this.#isEmpty(await this.#openTarget())) return "ended";
+      } catch (error) {
+        return { reason: messageOf(error), bytes: 0 };
+      }
+      return task(control);
+    });
+  }
+
+  async #restore(
+    control: TaskControl,
+    replaced: ReplacedData | undefined,
+    mayWait: boolean,
+  ): Promise<Supervised<RestoreFailure>> {
+    const { config, logger } = this.#environment;
+    const { name, backupTo, initialClusterToken } = config;
+    const peerUrls = config.initialAdvertisePeerUrls.map(({ href }) => href).sort();
+    control.report("restoring the backup", { target: backupTo, step: "listing the target" });
+
+    try {
+      // No file is open, so the disk may have been unmounted since the start.
+      await requireDisks(mountableDirsOf(this.#dirs));
+      await checkStopped(this.#dirs);
+    } catch (error) {
+      return { reason: messageOf(error), bytes: 0 };
+    }
+
+    const options = {
+      openTarget: (wait: OutageWait) => this.#openTarget(wait),
+      member: { ...this.#dirs, name, initialCluster: new Map([[name, peerUrls]]), initialClusterToken },
+      timeline: timelineSettingsOf(config),
+      backupDelayMs: config.backupDelayMs,
+      enablesAuth: config.enableAuthorization,
+      replaced,
+      waysOut: mayWait ? waysOutOfEmpty(config) : undefined,
+    };
+    const result = await (await loadRestore()).restoreAutomatically(options, control);
+    if ("reason" in result) return result;
+
+    // The setting applies only to the data that it first finds.
+    if (config.forceNewCluster) await recordForcedStart(storesDirOf(this.#dirs.dataDir), "forced");
+
+    const details = {
+      target: backupTo,
+      timeline: result.plan.history.tip.id,
+      "recovery-point": timeText(result.point),
+      "backup-revision": result.point.revision,
+      "bumped-to": result.revision,
+    };
+    this.restored = { monotonicMs: systemClock.monotonicMs(), details };
+    logger.at("backup").warn("restored the backup; writes after its recovery point are lost", details);
+    return "ended";
+  }
+
+  #openTarget(wait?: OutageWait) {
+    const { backupTo, backupKeyFile } = this.#environment.config;
+    return openTarget(backupTo, backupKeyFile, false, wait);
+  }
+
+  async #isEmpty(target: BackupTarget): Promise<boolean> {
+    const { recovery, backupTo } = this.#environment.config;
+    const isDirectory = !backupTo.includes("://");
+    if (isDirectory) await requireDisks([backupTo]);
+
+    const mustExist = isDirectory && recovery !== "default";
+    if (mustExist && !(await exists(backupTo))) {
+      throw new Error(`${backupTo} does not exist: mount its file system, or create it for a new cluster`);
+    }
+    return (await loadRestore()).isTargetEmpty(target);
+  }
+
+  /** Runs `task` until data appears on this member, or with `auto` on a peer. */
+  async #whileEmpty<Result>(run: Task<Result>): Promise<Supervised<Result>> {
+    const hasData = () => this.#hasNewData(undefined);
+    if (this.#environment.config.initialClusterState !== "auto") return this.#supervise(run, hasData);
+
+    const { superviseAuto } = await import("../auto/auto-host.ts");
+    return (await superviseAuto(this.#environment, { run, hasData })) ?? "ended";
+  }
+
+  /** Runs `task` until an operator has replaced or chosen the member's data. */
+  async #whileUnchanged<Result>(run: Task<Result>): Promise<Supervised<Result>> {
+    const { stores, storeId } = await takeInventory(this.#dirs);
+    const chosenGeneration = async () => {
+      const state = await readHistoryState(stores).catch(() => undefined);
+      return state?.kind === "new generation" ? state.generation.id : undefined;
+    };
+    const generationBefore = await chosenGeneration();
+
+    const hasData = async () => {
+      const generation = await chosenGeneration();
+      const isChosen = generation !== undefined && generation !== generationBefore;
+      return this.#hasNewData(isChosen ? undefined : storeId);
+    };
+    return this.#supervise(run, hasData);
+  }
+
+  async #supervise<Result>(run: Task<Result>, hasData: () => Promise<boolean>): Promise<Supervised<Result>> {
+    const { config, logger, signal } = this.#environment;
+    const host = { clock: systemClock, logger: logger.at("bootstrap"), isStopped: () => signal.aborted };
+    return (await whileStarting(config, logger, () => supervise({ run, hasData }, host))) ?? "ended";
+  }
+
+  /** Whether the data directory can be opened, and has other data than that with `oldStoreId`. */
+  async #hasNewData(oldStoreId: string | undefined): Promise<boolean> {
+    // A restore may move the files while they are read. It reports lasting errors itself.
+    const found = await takeInventory(this.#dirs).catch(() => undefined);
+    if (found?.storeId === undefined || found.storeId === oldStoreId) return false;
+
+    // A command holds the lock briefly after its last change.
+    const lock = await lockDir(found.member).catch(() => undefined);
+    lock?.release();
+    return lock !== undefined;
+  }
+}
+
+const staleMessage = "waiting for an operator, because the backup has writes that this member lacks";

@@ -1,0 +1,145 @@
+/** Constructs the peer transport and peer listener from the configuration. */
+
+import { defaultPeerLimits } from "../../api/peer/limits.ts";
+import type { LocalMember } from "../../api/peer/local-member.ts";
+import { PeerServer } from "../../api/peer/peer-server.ts";
+import { PeerTransport } from "../../api/peer/peer-transport.ts";
+import { clusterFinder } from "../../api/peer/requests/cluster-finder.ts";
+import { createPeerRoutes, isFromMember } from "../../api/peer/routes.ts";
+import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
+import type { Config } from "../../config/config.ts";
+import { HostNames } from "../../lib/host-names.ts";
+import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Metrics } from "../../lib/metrics.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
+import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
+import type { Member } from "../../state/membership/member.ts";
+import type { Redirect } from "../../transport/http1/dial.ts";
+import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
+import { memoryBudgetOf } from "../settings.ts";
+import { peerHostCheck } from "./peer-hosts.ts";
+
+export interface PeerPortOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Holds snapshots while they are being received from peers. */
+  readonly snapshotDir: string;
+  readonly tls: TlsIdentity | undefined;
+  /** Source address of outgoing peer connections. If undefined, the OS chooses. */
+  readonly localAddress: string | undefined;
+  readonly redirect?: Redirect | undefined;
+}
+
+/** Options for connecting to peers, which is also needed before this member has joined. */
+export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress" | "redirect">;
+
+export const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: DialOptions) => ({
+  clock: systemClock,
+  logger,
+  dialTimeoutMs: 1_000 + config.electionTimeoutMs,
+  tls,
+  localAddress,
+  redirect,
+});
+
+/** Creates a client that queries the members of an existing cluster. */
+export function finderOf(options: DialOptions): ClusterFinder & AutoClient {
+  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("bootstrap") });
+  return clusterFinder({ ...dialSettingsOf(options), names });
+}
+
+/**
+ * The peer transport and listener. Created before the server, which needs the transport, and opened once the
+ * server exists.
+ */
+export class PeerPort {
+  readonly #options: PeerPortOptions;
+  readonly #snapshots: SnapshotDir;
+  #transport: PeerTransport | undefined;
+  #port: PeerServer | undefined;
+
+  private constructor(options: PeerPortOptions, snapshots: SnapshotDir) {
+    this.#options = options;
+    this.#snapshots = snapshots;
+  }
+
+  static async create(options: PeerPortOptions): Promise<PeerPort> {
+    const { snapshotDir: dir, metrics } = options;
+    const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
+    return new PeerPort(options, snapshots);
+  }
+
+  /** A client that queries existing members during bootstrap. */
+  get finder(): ClusterFinder & AutoClient {
+    return finderOf(this.#options);
+  }
+
+  /** Creates the transport once the member and cluster IDs are known. */
+  connect(ids: { readonly localId: MemberId; readonly clusterId: ClusterId }): PeerTransport {
+    const { config, metrics } = this.#options;
+    this.#transport = new PeerTransport({
+      ...ids,
+      ...dialSettingsOf(this.#options),
+      localUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      snapshots: this.#snapshots,
+      metrics,
+      limits: {
+        // A message must fit at least one entry of the maximum request size.
+        messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
+        streamBytes: 4 * Math.max(memoryBudgetOf(config).proposalBytes, config.maxRequestBytes),
+        streamTimeoutMs: config.raftReadTimeoutMs,
+        linkHeartbeatMs: config.raftReadTimeoutMs / 3,
+        streamStallTimeoutMs: config.raftWriteTimeoutMs,
+      },
+    });
+    return this.#transport;
+  }
+
+  /** Requests a peer's backup position. Rejects if the peer does not respond. */
+  backupPositionOf(member: Member): Promise<string> {
+    return this.#transport!.backupPosition(member);
+  }
+
+  /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
+  async open(server: LocalMember, backupPosition?: () => string): Promise<void> {
+    const { config, logger, tls } = this.#options;
+    const transport = this.#transport!;
+    transport.serve(server);
+    tls?.settings.connections?.onRotation(() => transport.reconnect());
+    const routes = createPeerRoutes({
+      transport,
+      member: server,
+      clock: systemClock,
+      logger,
+      backupPosition,
+    });
+    const allowsHost = peerHostCheck(config, () => server.cluster.members());
+    const { requestBytes, anonymousBytes } = memoryBudgetOf(config);
+    this.#port = new PeerServer({
+      routes,
+      clock: systemClock,
+      logger,
+      allowsHost,
+      // A peer posts up to four messages at once while it has no stream.
+      admission: {
+        requestBytes: Math.max(requestBytes / 2, 5 * config.maxRequestBytes),
+        anonymousBytes: anonymousBytes / 2,
+      },
+      isFromMember: (exchange) => isFromMember(exchange, transport.local),
+    });
+    const urls = config.listenPeerUrls.map(({ href }) => href);
+    for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {
+      logger.at("peer").info("serving peer traffic", { address });
+    }
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    this.#transport?.stop();
+    await this.#port?.close(graceMs);
+  }
+}

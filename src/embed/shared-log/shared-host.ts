@@ -1,0 +1,158 @@
+/** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
+
+import { randomInt } from "node:crypto";
+import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
+import type { Config } from "../../config/config.ts";
+import type { ClusterId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { Metrics } from "../../lib/metrics.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { randomU64 } from "../../lib/runtime/random.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { isLostData } from "../../replication/raft/auto/validate-local-state.ts";
+import { findCluster, prepareMember } from "../../replication/shared/bootstrap.ts";
+import type { LogStore } from "../../replication/shared/log-store.ts";
+import { createSharedLogMetrics, type SharedLogMetrics } from "../../replication/shared/metrics.ts";
+import { openLogStore } from "../../replication/shared/open-store.ts";
+import { DivergedError, RestartError } from "../../replication/shared/restart-error.ts";
+import { storeNames } from "../../replication/shared/store-monitor.ts";
+import { storesDirOf } from "../../server/datadir/layout.ts";
+import { type DataDir, openData } from "../../server/datadir/open-data.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
+import { checkLogKind, type SharedLogMarker, writeMarker } from "../../server/datadir/shared-log-marker.ts";
+import type { RaftServerOptions } from "../../server/raft-server.ts";
+import { memoryBudgetOf, settingsOf } from "../settings.ts";
+import { openStartupProbes } from "../startup/startup-probes.ts";
+import { createSharedServer, type SharedServer } from "./shared-server.ts";
+
+export interface SharedHostOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly signal?: AbortSignal | undefined;
+  /** Why the member stopped, if this process has run it before. */
+  readonly restartCause?: Error | undefined;
+  /** Receives the metrics of the shared log. */
+  readonly lastingMetrics: Metrics;
+}
+
+/** A member that is ready to be assembled. Closing `data` also closes the connections to the store. */
+export interface SharedStart {
+  readonly data: DataDir;
+  createServer(options: RaftServerOptions): Promise<SharedServer>;
+}
+
+/**
+ * Resolves once the member's store is within reach of the log. Nothing is left open on failure, and nothing is written
+ * before the log is known to be usable.
+ * @throws LogStoreError, Error if the data directory belongs to another cluster, or the signal's abort reason.
+ */
+export async function prepareShared(options: SharedHostOptions): Promise<SharedStart> {
+  const { config, signal } = options;
+  const logger = options.logger.at("shared-log");
+  const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
+
+  // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
+  if (marker !== undefined && options.restartCause instanceof DivergedError)
+    await writeMarker(storesDirOf(config.dataDir), {
+      ...marker,
+      lostPosition: options.restartCause.lostPosition,
+    });
+
+  const { sharedLog: url, sharedLogPasswordFile: passwordFile, electionTimeoutMs } = config;
+  const open = () => openLogStore({ url, passwordFile, timeoutMs: 3 * electionTimeoutMs, logger });
+  const [store, bulkStore] = [await open(), await open()];
+  const closeStores = () => Promise.all([store.close(), bulkStore.close()]);
+
+  const sharedMetrics = createSharedLogMetrics(options.lastingMetrics, store.displayName);
+  const probes = await openStartupProbes(config, options.logger, {
+    metrics: options.lastingMetrics,
+    dependency: { name: storeNames.name, isDown: () => sharedMetrics.available.value !== 1 },
+  });
+
+  signal?.addEventListener("abort", closeStores);
+  try {
+    const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
+    // A member that restarts within its process may have no marker.
+    const mayCreate = config.initialClusterState === "new" && options.restartCause === undefined;
+    logger.status?.waiting("waiting for the shared log");
+    const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics, mayCreate });
+
+    const found = { store, bulkStore, clusterId, marker, sharedMetrics };
+    const start = await prepareData(options, found).catch((error: Error) => {
+      if (!isLostData(error)) throw error;
+      return prepareData({ ...options, restartCause: error }, found);
+    });
+    return { ...start, data: { ...start.data, close: () => start.data.close().finally(closeStores) } };
+  } catch (error) {
+    await closeStores();
+    throw error;
+  } finally {
+    signal?.removeEventListener("abort", closeStores);
+    await probes.stop(0);
+  }
+}
+
+interface FoundLog {
+  readonly store: LogStore;
+  readonly bulkStore: LogStore;
+  readonly clusterId: ClusterId;
+  readonly marker: SharedLogMarker | undefined;
+  readonly sharedMetrics: SharedLogMetrics;
+}
+
+async function prepareData(options: SharedHostOptions, found: FoundLog): Promise<SharedStart> {
+  const { config, signal, restartCause: cause } = options;
+  const logger = options.logger.at("shared-log");
+  const reportedLoss = cause instanceof RestartError ? cause.lostPosition : undefined;
+  const lostPosition = reportedLoss ?? found.marker?.lostPosition;
+  if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
+
+  const hasDiverged = cause instanceof DivergedError;
+  if (hasDiverged || isLostData(cause)) {
+    found.sharedMetrics.rebuilds[hasDiverged ? "lostWrites" : "corruption"].inc();
+    await discardData(options);
+  }
+
+  const data = await openData(config, options.logger, { cacheOf: found.clusterId });
+  try {
+    const files = await SnapshotDir.open({
+      disk: nodeDisk,
+      dir: data.snapshotDir,
+      clock: systemClock,
+      metrics: new Metrics(),
+    });
+    const prepared = await prepareMember({
+      ...found,
+      stores: data.stores,
+      settings: settingsOf(config),
+      peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      previousId: found.marker?.memberId,
+      createFile: (index) => files.create(index),
+      random64: randomU64,
+      clock: systemClock,
+      logger,
+      signal,
+    });
+
+    const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
+    const mark = async (changed: SharedLogMarker) => data.storesDir && writeMarker(data.storesDir, changed);
+    await mark({ ...marker, lostPosition });
+
+    // If the marker stays, the next start repeats a request that has no further effect.
+    const onRecovered = () => void mark(marker).catch(() => {});
+    const historyBytesMax = 2 * memoryBudgetOf(config).raftLogBytes;
+    const shared = { ...found, prepared, lostPosition, onRecovered, historyBytesMax, randomBelow: randomInt };
+    return { data, createServer: (serverOptions) => createSharedServer({ ...serverOptions, ...shared }) };
+  } catch (error) {
+    await data.close();
+    throw error;
+  }
+}
+
+async function discardData({ config, logger }: SharedHostOptions): Promise<void> {
+  if (config.storageBackend === "memory") return;
+  await checkDiskSpaceForSnapshot(config);
+
+  const dirs = await quarantineDataDir(config, new Date());
+  logger.at("shared-log").warn("quarantined the old data", { dirs });
+}

@@ -1,0 +1,89 @@
+/**
+ * Constructs the authentication dependencies: the `--auth-token` provider, password hashing threads, and
+ * token fingerprints for logs.
+ */
+import { hash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import { type Config, ConfigError } from "../../config/config.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { watchFiles } from "../../lib/runtime/files/watch-files.ts";
+import { startPasswordThread } from "../../lib/runtime/passwords/password-thread.ts";
+import { randomU32 } from "../../lib/runtime/random.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { AuthenticationOptions } from "../../server/auth/authentication.ts";
+import { type OpenTokensOptions, openTokens } from "../../server/auth/open-tokens.ts";
+import { PasswordQueue } from "../../server/auth/password-queue.ts";
+import { TokenOptionsError } from "../../server/auth/token-options.ts";
+import type { MemberTrust } from "../../server/trust/member-trust.ts";
+import { derivesTokens } from "./cluster-trust.ts";
+import { isSecure } from "./tls.ts";
+
+/** Password hashing may use half of the CPU cores, up to 4. */
+const threadsMax = Math.min(4, Math.max(1, Math.floor(availableParallelism() / 2)));
+
+/** @throws ConfigError if `--auth-token` is invalid. */
+export async function openAuthentication(
+  config: Config,
+  logger: Logger,
+  onEnabled?: () => void,
+  trust?: MemberTrust,
+): Promise<AuthenticationOptions & { close(): void }> {
+  const makeTokens = await openTokens({
+    authToken: config.authToken,
+    authTokenPersistent: config.authTokenPersistent,
+    ttlSeconds: config.authTokenTtlSeconds,
+    clock: systemClock,
+    logger: logger.at("auth"),
+    randomU32,
+    digest: config.sharedLog === "" ? undefined : (prefix) => hash("sha256", prefix, "base64url"),
+    files: { read: readFile, watch: watchFiles },
+    environment: process.env,
+    ...(trust && derivesTokens(config) && derivedTokens(trust)),
+  }).catch((cause) => {
+    throw cause instanceof TokenOptionsError
+      ? new ConfigError(cause.message, { settings: ["authToken"] })
+      : cause;
+  });
+  const hasher = new PasswordQueue({
+    startThread: startPasswordThread,
+    threadsMax,
+    cost: config.bcryptCost,
+    clock: systemClock,
+    logger: logger.at("auth"),
+  });
+  return {
+    createTokenProvider: makeTokens,
+    hasher,
+    trustCertificates: trustsCertificates(config),
+    isMandatory: config.clusterSecretFile !== "",
+    trust,
+    fingerprint: (token) => hash("sha256", token, "hex").slice(0, 12),
+    startsEnabled: config.enableAuthorization,
+    isPasswordOnly: takesOnlyPasswords(config),
+    onEnabled,
+    close: () => hasher.close(),
+  };
+}
+
+const trustsCertificates = (config: Config): boolean =>
+  config.clientCertAuth || config.clusterSecretFile !== "";
+
+const derivedTokens = (trust: MemberTrust): Partial<OpenTokensOptions> => ({
+  authToken: "jwt,sign-method=HS256",
+  authTokenPersistent: true,
+  files: {
+    read: readFile,
+    derive: async () => [...trust.tokenKeys],
+    watch: (_, changed) => trust.watchTokenKeys(changed),
+  },
+});
+
+/**
+ * Returns true if a password is the only way to authenticate. Client certificates, a pre-shared root token
+ * and externally signed JWTs all bypass passwords.
+ */
+function takesOnlyPasswords(config: Config): boolean {
+  if (trustsCertificates(config) && config.listenClientUrls.some(isSecure)) return false;
+  return /^(simple|jwt,(.*,)?priv-key=)/.test(config.authToken);
+}
