@@ -9,7 +9,7 @@ import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../codec/errors/etcd-error.ts";
 import { errors } from "../codec/errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
-import type { HttpProxy } from "../transport/http1/proxy.ts";
+import type { HttpProxy } from "../transport/http1/client/proxy.ts";
 import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError, sendLimitError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint, usesTls } from "./endpoint.ts";

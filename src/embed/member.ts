@@ -34,7 +34,7 @@ import { minLeaseTtlSeconds } from "../state/lease/lessor.ts";
 import { formatId } from "../state/membership/member.ts";
 import { createServerMetrics } from "../state/metrics/server-metrics.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
-import type { Redirect } from "../transport/http1/dial.ts";
+import type { Redirect } from "../transport/http1/client/dial.ts";
 import type { OpenAudit } from "./audit/audit.ts";
 import { startBackground } from "./background.ts";
 import type { AutomaticRestore, Backups } from "./backup/backups.ts";

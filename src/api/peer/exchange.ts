@@ -2,9 +2,9 @@
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
 import { overheadBytes } from "../../transport/admission/account.ts";
-import type { Http1Connection } from "../../transport/http/http1-connection.ts";
 import { CompleteResponse, type HeaderFields, type HttpRequest, PreparedHead } from "../../transport/http.ts";
 import { HttpError } from "../../transport/http1/head.ts";
+import type { Http1Connection } from "../../transport/http1/server/connection.ts";
 import type { IdleTimer } from "../../transport/timers/idle-timer.ts";
 
 /** A response body of unbounded length. */

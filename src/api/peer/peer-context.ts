@@ -1,7 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { HttpClient } from "../../transport/http1/client.ts";
+import type { HttpClient } from "../../transport/http1/client/client.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { PeerSeries } from "./peer-metrics.ts";

@@ -11,7 +11,7 @@ import { messageName } from "../../raft/message.ts";
 import type { OutgoingSnapshot } from "../../replication/raft/options.ts";
 import { WorkSlots } from "../../server/work-slots.ts";
 import { formatId } from "../../state/membership/member.ts";
-import type { HttpClient } from "../../transport/http1/client.ts";
+import type { HttpClient } from "../../transport/http1/client/client.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import type { OutgoingStream } from "./exchange.ts";
 import type { PeerLimits } from "./limits.ts";

@@ -2,7 +2,7 @@
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../state/membership/member.ts";
-import type { ClientResponse } from "../../transport/http1/messages.ts";
+import type { ClientResponse } from "../../transport/http1/client/messages.ts";
 import {
   clusterIdMismatch,
   incompatibleVersion,

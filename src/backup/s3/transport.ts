@@ -8,7 +8,7 @@ import tls, { type SecureContext } from "node:tls";
 import { HttpRequest } from "@smithy/core/protocols";
 import { NodeHttpHandler } from "@smithy/node-http-handler";
 import { socketLookup } from "../../lib/runtime/dns/lookup-host.ts";
-import { defaultPort, type HttpProxy, proxyFor } from "../../transport/http1/proxy.ts";
+import { defaultPort, type HttpProxy, proxyFor } from "../../transport/http1/client/proxy.ts";
 import { withDefaultCas } from "../../transport/tls/default-cas.ts";
 import type { Secrets } from "./s3-error.ts";
 

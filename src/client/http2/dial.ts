@@ -3,7 +3,7 @@ import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
-import type { HttpProxy } from "../../transport/http1/proxy.ts";
+import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { type Endpoint, usesTls } from "../endpoint.ts";
 

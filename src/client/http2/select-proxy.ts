@@ -1,4 +1,4 @@
-import { grpcProxyFor, type HttpProxy } from "../../transport/http1/proxy.ts";
+import { grpcProxyFor, type HttpProxy } from "../../transport/http1/client/proxy.ts";
 import type { Endpoint } from "../endpoint.ts";
 
 /** Returns the `proxyFor` option that follows `HTTPS_PROXY` and `NO_PROXY` in `env`, as etcd's commands do. */

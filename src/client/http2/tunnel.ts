@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { isIPv6, type Socket } from "node:net";
 import { goQuote } from "../../lib/go-quote.ts";
-import type { HttpProxy } from "../../transport/http1/proxy.ts";
+import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 
 const headBytesMax = 64 * 1024;
 

@@ -7,7 +7,7 @@ import { connect as connectPlain, isIPv6 } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { type Endpoint, usesTls } from "../../client/endpoint.ts";
 import { socketLookup } from "../../lib/runtime/dns/lookup-host.ts";
-import type { HttpProxy } from "../../transport/http1/proxy.ts";
+import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { clientPreface, frameSettings } from "../../transport/http2/protocol.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "../../transport/tls/certificate-names.ts";
 

@@ -19,7 +19,7 @@ import { registerMissingLeader } from "../../state/metrics/server-metrics.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../../transport/http.ts";
-import { HttpClient } from "../../transport/http1/client.ts";
+import { HttpClient } from "../../transport/http1/client/client.ts";
 import { defaultHttp1Limits } from "../../transport/http1/limits.ts";
 import { registerProblemMetric } from "../monitoring/watch-problems.ts";
 import { settingsOf } from "../settings.ts";

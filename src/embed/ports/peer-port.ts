@@ -18,7 +18,7 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
-import type { Redirect } from "../../transport/http1/dial.ts";
+import type { Redirect } from "../../transport/http1/client/dial.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { memoryBudgetOf } from "../settings.ts";
 import { peerHostCheck } from "./peer-hosts.ts";

@@ -3,8 +3,8 @@ import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { ClusterId, MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type Member, memberFromJson } from "../../../state/membership/member.ts";
-import type { HttpClient } from "../../../transport/http1/client.ts";
-import type { ClientResponse } from "../../../transport/http1/messages.ts";
+import type { HttpClient } from "../../../transport/http1/client/client.ts";
+import type { ClientResponse } from "../../../transport/http1/client/messages.ts";
 import { parseId } from "../cluster-headers.ts";
 
 export interface RequestOptions {

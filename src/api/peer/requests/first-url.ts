@@ -1,6 +1,6 @@
 /** Tries a member's peer URLs in order, because it may be reachable at only one of them. */
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
-import type { ClientResponse } from "../../../transport/http1/messages.ts";
+import type { ClientResponse } from "../../../transport/http1/client/messages.ts";
 import { textOf } from "./cluster.ts";
 
 /**

@@ -9,7 +9,7 @@ import {
   type JoinResponse,
 } from "../../../replication/raft/auto/protocol.ts";
 import { formatId } from "../../../state/membership/member.ts";
-import type { ClientRequest } from "../../../transport/http1/messages.ts";
+import type { ClientRequest } from "../../../transport/http1/client/messages.ts";
 import {
   decodeJoinResponse,
   decodeStatus,

@@ -5,7 +5,7 @@ import { decodeLeaseId } from "../../../codec/lease.ts";
 import { create, toBinary } from "../../../codec/messages.ts";
 import type { LeaseId, MemberId } from "../../../lib/ids.ts";
 import { silentLogger as logger } from "../../../lib/logger.ts";
-import type { ClientRequest } from "../../../transport/http1/messages.ts";
+import type { ClientRequest } from "../../../transport/http1/client/messages.ts";
 import { UrlPicker } from "../url-picker.ts";
 import type { RequestOptions } from "./cluster.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "./leader.ts";

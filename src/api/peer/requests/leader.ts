@@ -7,7 +7,7 @@ import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { LeaseId, MemberId } from "../../../lib/ids.ts";
 import type { LeaseTimes } from "../../../server/peers.ts";
 import type { Member } from "../../../state/membership/member.ts";
-import type { ClientRequest, ClientResponse } from "../../../transport/http1/messages.ts";
+import type { ClientRequest, ClientResponse } from "../../../transport/http1/client/messages.ts";
 import {
   decodeInt64s,
   encodeInt64s,

@@ -4,7 +4,7 @@ import type { Message } from "../../../codec/raftpb/message.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { isBefore } from "../../../lib/versions.ts";
 import { formatId } from "../../../state/membership/member.ts";
-import type { ResponseStream } from "../../../transport/http1/response-stream.ts";
+import type { ResponseStream } from "../../../transport/http1/client/response-stream.ts";
 import { IdleTimer } from "../../../transport/timers/idle-timer.ts";
 import {
   clusterIdMismatch,

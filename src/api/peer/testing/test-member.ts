@@ -11,7 +11,7 @@ import { eventually } from "../../../lib/testing/eventually.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
 import { type RecordedLine, recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
-import { HttpClient } from "../../../transport/http1/client.ts";
+import { HttpClient } from "../../../transport/http1/client/client.ts";
 import { defaultHttp1Limits } from "../../../transport/http1/limits.ts";
 import type { PeerLimits } from "../limits.ts";
 import { PeerServer, type PeerServerOptions } from "../peer-server.ts";

@@ -1,7 +1,7 @@
-import { assert } from "../../lib/assert.ts";
-import { type CompleteResponse, messageLengths } from "../http.ts";
-import { reasonOf } from "../http1/head.ts";
-import type { ResponseSink } from "./respond.ts";
+import { assert } from "../../../lib/assert.ts";
+import type { ResponseSink } from "../../http/respond.ts";
+import { type CompleteResponse, messageLengths } from "../../http.ts";
+import { reasonOf } from "../head.ts";
 
 /** The connection on which a response is sent. */
 export interface ResponseConnection {

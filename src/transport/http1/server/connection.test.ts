@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
-import { eventually } from "../../lib/testing/eventually.ts";
-import { CompleteResponse, type FetchHandler, PreparedHead } from "../http.ts";
-import { TestServer } from "../testing/test-server.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
+import { CompleteResponse, type FetchHandler, PreparedHead } from "../../http.ts";
+import { TestServer } from "../../testing/test-server.ts";
 
 const head = new PreparedHead(200, { "X-Note": "a\r\nb" });
 const complete = (text: string) => new CompleteResponse(head, [Buffer.from(text)]);

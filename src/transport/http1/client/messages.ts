@@ -1,5 +1,5 @@
 /** The client's request and buffered response types. */
-import type { HttpHeaders } from "../http.ts";
+import type { HttpHeaders } from "../../http.ts";
 
 export interface ClientRequest {
   readonly method: string;

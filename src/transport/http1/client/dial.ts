@@ -1,15 +1,15 @@
 /** Dials TCP, Unix socket and TLS connections to peers. */
 import { connect, isIP, type NetConnectOpts, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
-import type { Clock } from "../../lib/clock.ts";
-import { dialErrorTexts } from "../../lib/errno-message.ts";
-import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import { hostForRequest } from "../../lib/request-host.ts";
-import { LookupError } from "../../lib/runtime/dns/lookup-error.ts";
-import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
-import { useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
-import { certificateErrorOf } from "../tls/client-error.ts";
-import { connectVerified, verified } from "../tls/connect-verified.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { dialErrorTexts } from "../../../lib/errno-message.ts";
+import type { EtcdUrl } from "../../../lib/etcd-url.ts";
+import { hostForRequest } from "../../../lib/request-host.ts";
+import { LookupError } from "../../../lib/runtime/dns/lookup-error.ts";
+import { dialHost, whenReady, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
+import { useDirectIo } from "../../../lib/runtime/net/socket-internals.ts";
+import { certificateErrorOf } from "../../tls/client-error.ts";
+import { connectVerified, verified } from "../../tls/connect-verified.ts";
 
 export interface TlsSource {
   /** Whether plaintext URLs are rejected. */

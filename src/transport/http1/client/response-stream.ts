@@ -1,9 +1,9 @@
 /** Receives a response, either as an unbounded stream of messages or into a buffer. */
 
-import { concatBytes } from "../../lib/bytes.ts";
-import type { HttpHeaders } from "../http.ts";
-import type { Http1ClientConnection } from "./client-connection.ts";
-import type { ResponseHead } from "./head.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
+import type { HttpHeaders } from "../../http.ts";
+import type { ResponseHead } from "../head.ts";
+import type { Http1ClientConnection } from "./connection.ts";
 import type { ClientResponse } from "./messages.ts";
 
 /** Exactly one of `end` and `fail` is called, and nothing after it. */

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
-import { parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { TestCa } from "../testing/test-ca.ts";
+import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { TestCa } from "../../testing/test-ca.ts";
 import { dial, hostPort } from "./dial.ts";
 
 describe("dialing a peer", () => {

@@ -1,10 +1,10 @@
 /** The client side of an HTTP/1.1 connection. Carries one request at a time. */
 import type { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
-import { HttpError, parseResponseHead, type ResponseHead } from "./head.ts";
-import type { Http1Limits } from "./limits.ts";
+import { HttpError, parseResponseHead, type ResponseHead } from "../head.ts";
+import type { Http1Limits } from "../limits.ts";
+import { HttpParser } from "../parser.ts";
 import { plain } from "./messages.ts";
-import { HttpParser } from "./parser.ts";
 
 /** Receives a response. Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface ResponseReceiver {

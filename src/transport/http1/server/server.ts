@@ -1,9 +1,9 @@
 import type { Socket } from "node:net";
-import { collectSoon } from "../../lib/runtime/memory/release-memory.ts";
-import type { YieldClock } from "../../lib/yielding-queue.ts";
-import type { CoarseTimers } from "../timers/coarse-timers.ts";
-import { Http1Connection, type Http1Host, type OpenPeer } from "./http1-connection.ts";
-import type { FetchService } from "./respond.ts";
+import { collectSoon } from "../../../lib/runtime/memory/release-memory.ts";
+import type { YieldClock } from "../../../lib/yielding-queue.ts";
+import type { FetchService } from "../../http/respond.ts";
+import type { CoarseTimers } from "../../timers/coarse-timers.ts";
+import { Http1Connection, type Http1Host, type OpenPeer } from "./connection.ts";
 
 const collectAfterBytes = 32 * 1024 * 1024;
 

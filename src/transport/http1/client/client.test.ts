@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
-import { parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { defaultHttp1Limits } from "../limits.ts";
 import { HttpClient } from "./client.ts";
-import { defaultHttp1Limits } from "./limits.ts";
 
 /** Responds to the first request on each connection, and closes the connection after reading a second. */
 async function withServer(run: (client: HttpClient, port: number, seen: () => number) => Promise<void>) {

@@ -2,12 +2,12 @@
  * The HTTP client for requests to peers. Methods reject on transport errors, never because of an HTTP status.
  */
 import { Buffer } from "node:buffer";
-import type { Clock, Timer } from "../../lib/clock.ts";
-import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import { Http1ClientConnection } from "./client-connection.ts";
+import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { EtcdUrl } from "../../../lib/etcd-url.ts";
+import { writeHead } from "../head.ts";
+import type { Http1Limits } from "../limits.ts";
+import { Http1ClientConnection } from "./connection.ts";
 import { aborted, dial, hostPort, type Redirect, type TlsSource } from "./dial.ts";
-import { writeHead } from "./head.ts";
-import type { Http1Limits } from "./limits.ts";
 import type { ClientRequest, ClientResponse } from "./messages.ts";
 import { bufferResponse, openResponse, type ResponseStream } from "./response-stream.ts";
 import { type UploadBody, upload } from "./upload.ts";

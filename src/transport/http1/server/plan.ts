@@ -1,10 +1,10 @@
 /** Decides how to serve an HTTP/1.1 request, from its head alone. */
-import { overheadBytes } from "../admission/account.ts";
-import { type CompleteResponse, HeaderMap, type HttpHeaders, type HttpRequestHead } from "../http.ts";
-import { headBytesOf, type RequestHead } from "../http1/head.ts";
-import type { ResponseFraming } from "./http1-response.ts";
-import { parseTarget } from "./request-target.ts";
-import { badRequest, bodyTooLarge, type FetchService, plainResponse } from "./respond.ts";
+import { overheadBytes } from "../../admission/account.ts";
+import { parseTarget } from "../../http/request-target.ts";
+import { badRequest, bodyTooLarge, type FetchService, plainResponse } from "../../http/respond.ts";
+import { type CompleteResponse, HeaderMap, type HttpHeaders, type HttpRequestHead } from "../../http.ts";
+import { headBytesOf, type RequestHead } from "../head.ts";
+import type { ResponseFraming } from "./response.ts";
 
 /** Consecutive requests with identical heads share one plan. */
 export interface Http1Plan extends ResponseFraming {

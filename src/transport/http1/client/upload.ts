@@ -1,8 +1,8 @@
 /** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
-import { toError } from "../../lib/caught.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
-import type { Http1ClientConnection } from "./client-connection.ts";
+import { toError } from "../../../lib/caught.ts";
+import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Http1ClientConnection } from "./connection.ts";
 import { aborted } from "./dial.ts";
 import type { ClientResponse } from "./messages.ts";
 import { bufferResponse } from "./response-stream.ts";

@@ -1,20 +1,20 @@
 import type { Socket } from "node:net";
-import { pauseReading } from "../../lib/runtime/net/socket-internals.ts";
-import type { YieldClock } from "../../lib/yielding-queue.ts";
-import type { Account, AccountOwner } from "../admission/account.ts";
-import { notReadingReason } from "../admission/send-budget.ts";
-import type { Peer } from "../grpc.ts";
-import { CompleteResponse, type HeaderFields, type HttpHeaders } from "../http.ts";
-import { HttpError, parseRequestHead, type RequestHead, reasonOf, writeHead } from "../http1/head.ts";
-import { HttpParser, type HttpSink } from "../http1/parser.ts";
-import { UnsentBytes } from "../http2/unsent-bytes.ts";
-import type { CoarseTimers, TimerEntry } from "../timers/coarse-timers.ts";
-import { BodyQueue, type BodySource } from "./body-queue.ts";
-import { type Http1Plan, planHttp1 } from "./http1-plan.ts";
-import { Http1Response, type ResponseConnection } from "./http1-response.ts";
-import { IncomingRequest } from "./incoming-request.ts";
-import { type FetchService, plainText, runHandler, sendResponse } from "./respond.ts";
-import type { WebSocketConnection } from "./web-socket/web-socket.ts";
+import { pauseReading } from "../../../lib/runtime/net/socket-internals.ts";
+import type { YieldClock } from "../../../lib/yielding-queue.ts";
+import type { Account, AccountOwner } from "../../admission/account.ts";
+import { notReadingReason } from "../../admission/send-budget.ts";
+import type { Peer } from "../../grpc.ts";
+import { BodyQueue, type BodySource } from "../../http/body-queue.ts";
+import { IncomingRequest } from "../../http/incoming-request.ts";
+import { type FetchService, plainText, runHandler, sendResponse } from "../../http/respond.ts";
+import type { WebSocketConnection } from "../../http/web-socket/web-socket.ts";
+import { CompleteResponse, type HeaderFields, type HttpHeaders } from "../../http.ts";
+import { UnsentBytes } from "../../http2/unsent-bytes.ts";
+import type { CoarseTimers, TimerEntry } from "../../timers/coarse-timers.ts";
+import { HttpError, parseRequestHead, type RequestHead, reasonOf, writeHead } from "../head.ts";
+import { HttpParser, type HttpSink } from "../parser.ts";
+import { type Http1Plan, planHttp1 } from "./plan.ts";
+import { Http1Response, type ResponseConnection } from "./response.ts";
 
 /** Beyond this many bytes of a request body or of pipelined requests, the socket is read only on demand. */
 const readAheadBytes = 16 * 1024;
@@ -301,8 +301,8 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   async #upgrade(request: IncomingRequest, { plan, response }: Exchange): Promise<void> {
     const { service, isStopping } = this.#host;
     if (isStopping) return this.destroy();
-    const { acceptHandshake, rejectHandshake } = await import("./web-socket/handshake.ts");
-    const { WebSocketConnection } = await import("./web-socket/web-socket.ts");
+    const { acceptHandshake, rejectHandshake } = await import("../../http/web-socket/handshake.ts");
+    const { WebSocketConnection } = await import("../../http/web-socket/web-socket.ts");
     const peer = this.#peer;
     const rejection = service.handler.webSockets!.check(request, peer);
     if (rejection !== undefined) return sendResponse(rejection, request.method, response, service.onError);

@@ -1,7 +1,7 @@
 /** Selects an HTTP proxy from `http_proxy`, `https_proxy` and `no_proxy`: for S3 by the AWS CLI's rules, and for gRPC by Go's. */
 
 import { BlockList, isIP } from "node:net";
-import { isLoopback } from "../../lib/loopback.ts";
+import { isLoopback } from "../../../lib/loopback.ts";
 
 export interface HttpProxy {
   readonly protocol: string;
